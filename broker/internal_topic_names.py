@@ -5,10 +5,6 @@ from __future__ import annotations
 from functools import lru_cache
 
 from odradek.client.java_hash import absolute, string_hash
-from odradek.controller.topic_names import INTERNAL_TOPICS as INTERNAL_TOPICS
-from odradek.controller.topic_names import OFFSETS_TOPIC as OFFSETS_TOPIC
-from odradek.controller.topic_names import SHARE_TOPIC as SHARE_TOPIC
-from odradek.controller.topic_names import TRANSACTION_TOPIC as TRANSACTION_TOPIC
 
 _SHORT = 128
 """Characters of a key whose hash is kept: what clients name may be 32 KB long, and a cache is bounded in bytes, too."""

@@ -15,8 +15,8 @@ from pyspark.sql.types import StructType
 from odradek.spark_jobs.connector.reading.pushdown import FilteredReader
 from odradek.spark_jobs.connector.reading.row_filter import RowFilter
 from odradek.spark_jobs.connector.reading.tasks import check_columns, spark_schema
-from odradek.spark_jobs.options.checks import OptionError, check_definition, check_read
-from odradek.spark_jobs.options.read import Subscription, flag, positive, read_columns, reads_committed, subscription
+from odradek.spark_jobs.options.checks import OptionError, check_definition, check_read, positive
+from odradek.spark_jobs.options.read import Subscription, flag, read_columns, reads_committed, subscription
 from odradek.spark_jobs.spark_versions import DataSource, DataSourceReader, InputPartition
 from odradek.spark_jobs.workers.garbage import freeze_imports
 

@@ -37,9 +37,10 @@ from odradek.dev.children.child import free_ports
 from odradek.dev.cluster.brokers import DevCluster
 from odradek.dev.zookeeper.apache import ZooKeeperServer
 from odradek.log.config import LogConfig
-from odradek.log.management.manager import LogManager, LogManagerSettings
+from odradek.log.management.manager import LogManager
+from odradek.log.management.settings import LogManagerSettings
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.old_formats import iter_entries
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode

@@ -32,7 +32,8 @@ from typing import Any
 from benchmarks.method.charts import replace_section
 from odradek.log.cleaner.threads import CleanerConfig
 from odradek.log.config import LogConfig
-from odradek.log.management.manager import LogManager, LogManagerSettings
+from odradek.log.management.manager import LogManager
+from odradek.log.management.settings import LogManagerSettings
 from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.compression.codecs import Codec

@@ -23,10 +23,11 @@ from odradek.log.cleaner.cleanable import cleanable_offsets, log_to_clean
 from odradek.log.cleaner.cleaning_pass import Cleaner
 from odradek.log.config import LogConfig
 from odradek.log.partition.local.local_log import LogEnvironment
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import Record, iter_records
-from odradek.log.records.validation.appends import AppendOrigin, validate_for_leader
+from odradek.log.records.validation.appends import validate_for_leader
 from odradek.log.recovery.loader import LoadOptions, open_log
 from odradek.network.allocator import keep_freed_memory
 from odradek.timer.chance import SeededChance

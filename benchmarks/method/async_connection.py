@@ -7,10 +7,11 @@ import contextlib
 from collections import deque
 from typing import Any
 
-from odradek.network.client.connection import MAX_RESPONSE_BYTES, ConnectionFailed, CorrelationIds, RequestTimedOut
+from odradek.network.client.connection import MAX_RESPONSE_BYTES, CorrelationIds, RequestTimedOut
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.header import RequestHeader, decode_response, encode_request_parts
 from odradek.network.protocol.message import Request
+from odradek.network.socket_wrappers import ConnectionFailed
 
 
 class AsyncConnection:

@@ -13,11 +13,12 @@ from typing import Protocol
 
 from odradek.dev.children.child import ManagedProcess, free_ports
 from odradek.dev.zookeeper.apache import ZooKeeperServer, find_java
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.clock import SystemClock
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -17,10 +17,10 @@ from benchmarks.method.raw_clients import MODERN, Committer, Producer, Writer
 from benchmarks.method.targets import HOST
 from benchmarks.request_path.turn_loads import DrivenReader, Steps
 from odradek.broker.cluster.metadata_cache import LiveBroker, Node
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.replication.follower.fetch_states import InitialFetchState
 from odradek.broker.replication.follower.fetcher_manager import FetcherId
 from odradek.broker.replication.partition import Partition
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.header import (
     RequestHeader,

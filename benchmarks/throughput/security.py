@@ -49,9 +49,10 @@ from odradek.client.admin.users import new_password
 from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
 from odradek.log.files.handles import raise_descriptor_limit
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.client.security import client_security
 from odradek.network.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.reference import kafka
 from tests.support.bystander import Seen, watching
 from tests.support.certificates import Authority, of_listener, server_settings

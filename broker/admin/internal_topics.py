@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
+from odradek.controller.topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
 
 _KEYS: Final[dict[str, tuple[str, str, str, str | None]]] = {
     OFFSETS_TOPIC: (

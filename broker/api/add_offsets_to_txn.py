@@ -11,11 +11,11 @@ from __future__ import annotations
 from functools import partial
 
 from odradek.broker.coordinators.transactions.coordinator import ExpectedProducer
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.checks.access import require
 from odradek.broker.requests.holds.transactions import ask_coordinator
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode

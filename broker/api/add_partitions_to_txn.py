@@ -16,12 +16,12 @@ from itertools import filterfalse
 
 from odradek.broker.coordinators.groups.share.gather import gather
 from odradek.broker.coordinators.transactions.coordinator import ExpectedProducer
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.requests.checks.access import require
 from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.holds.transactions import ask_coordinator
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode

@@ -12,11 +12,10 @@ from collections.abc import Iterable
 
 from odradek.broker.api.metadata import partition_answers
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot, Partitions
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType, authorized_operations
-from odradek.controller.topic_names import topic_name_fault
+from odradek.controller.topic_names import INTERNAL_TOPICS, topic_name_fault
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode

@@ -20,9 +20,8 @@ directory id; 18 the replica's high watermark, which only KRaft's metadata log u
 from __future__ import annotations
 
 from odradek.broker.replication.results import LogReadResult
-from odradek.broker.requests.fetch.admission import CONSUMER_METRICS as CONSUMER_METRICS
 from odradek.broker.requests.fetch.admission import serve
-from odradek.broker.requests.fetch.responses import partition_answer as partition_answer
+from odradek.broker.requests.fetch.responses import partition_answer
 from odradek.broker.requests.fetch.wire import of_message
 from odradek.broker.requests.registry import Call, api
 from odradek.log.topic_partition import TopicPartition

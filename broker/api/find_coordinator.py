@@ -10,13 +10,14 @@ Versions: 1 key type, error message and throttle time; 2 a throttled client wait
 from __future__ import annotations
 
 from odradek.broker.coordinators.share.keys import coordinator_key, parse_coordinator_key
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC, partition_for
+from odradek.broker.internal_topic_names import partition_for
 from odradek.broker.requests.checks.access import require
 from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.gates.isolation import holds_for_coordinators
 from odradek.broker.requests.holds.topics import create_and_hold
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.controller.topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode

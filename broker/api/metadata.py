@@ -20,14 +20,13 @@ from functools import partial
 from odradek.broker.admin.topics import free
 from odradek.broker.cluster.encoded_topics import keep
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot, PartitionMetadata, Partitions
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.requests.checks.access import may_create_topic, operations_on_cluster
 from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.holds.topics import create_and_hold
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType, authorized_operations
-from odradek.controller.topic_names import topic_name_fault
+from odradek.controller.topic_names import INTERNAL_TOPICS, topic_name_fault
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.codec.encoding import Encoded

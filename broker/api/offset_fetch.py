@@ -16,12 +16,12 @@ from typing import Any, Protocol, TypeVar
 from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
 from odradek.broker.coordinators.groups.offsets.service import FetchedOffset
 from odradek.broker.coordinators.groups.offsets.zookeeper import fetch_from_zookeeper
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.checks.groups import by_topic, may, partition_error, require_group
 from odradek.broker.requests.gates.isolation import holds_for_coordinators
 from odradek.broker.requests.gates.signs_of_life import note_member
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode

@@ -22,12 +22,10 @@ from typing import Any, Final
 
 from odradek.broker.requests.produce import wire
 from odradek.broker.requests.produce.admission import admit, check_costly
-from odradek.broker.requests.produce.admission import first_batch_fault as first_batch_fault
 from odradek.broker.requests.produce.appending import finish_alone, is_ready
 from odradek.broker.requests.produce.holding import holds_for_partitions
 from odradek.broker.requests.produce.old_producers import convert_and_append
 from odradek.broker.requests.produce.overtaking import note_refused_request
-from odradek.broker.requests.produce.responses import Results as Results
 from odradek.broker.requests.produce.responses import fail
 from odradek.broker.requests.produce.routes import Routes
 from odradek.broker.requests.registry import Call, api

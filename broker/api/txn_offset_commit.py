@@ -15,11 +15,11 @@ from odradek.broker.coordinators.batch_verification import Question
 from odradek.broker.coordinators.groups.group_offsets import Committer, OffsetAndMetadata, TransactionalProducer
 from odradek.broker.coordinators.groups.offsets.commits import Offsets, Results
 from odradek.broker.coordinators.groups.presence import Sign
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.checks.access import require
 from odradek.broker.requests.checks.groups import by_topic, require_group, sort_out
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode

@@ -14,15 +14,15 @@ from functools import partial
 
 from odradek.broker.coordinators.coordinator_log import ALL_REPLICAS
 from odradek.broker.coordinators.groups.share.gather import gather
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.replication.leader_appender import Write
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.requests.checks.cluster_action import require_cluster_action
 from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.controller.topic_names import OFFSETS_TOPIC
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode

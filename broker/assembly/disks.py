@@ -11,12 +11,12 @@ from odradek.broker.cluster.fullness import Fullness
 from odradek.broker.coordinators.groups.records import keys
 from odradek.broker.coordinators.transactions import records
 from odradek.broker.coordinators.transactions.state import TransactionState
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTION_TOPIC
 from odradek.broker.monitoring.gauge_family import NO_VALUE
 from odradek.broker.monitoring.http.health import Health
 from odradek.broker.replication.health.stalls import StalledReplicas, add_gauges, release_brokers
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.gates.stalled_disks import StallGate
+from odradek.controller.topic_names import INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTION_TOPIC
 from odradek.log.cleaner.early import EarlyCompaction
 from odradek.log.directory.log_dir import LogDir
 from odradek.log.directory.reserves import Reserves

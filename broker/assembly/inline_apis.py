@@ -14,7 +14,6 @@ from typing import Final
 from odradek.broker.api.metadata import creates_topics_of, has_many_partitions
 from odradek.broker.requests.checks.groups import is_group_busy
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.fetch.turn import MAX_SESSION_PARTITIONS as MAX_SESSION_PARTITIONS
 from odradek.broker.requests.fetch.turn import FetchGroups
 from odradek.broker.requests.offset_commit.turn import OffsetCommitGroups
 from odradek.broker.requests.produce.turn import ProduceGroups

@@ -6,9 +6,9 @@ from functools import partial
 from typing import Any
 
 from odradek.broker.assembly.stopping import Started
-from odradek.broker.internal_topic_names import TRANSACTION_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.holds.transactions import PRODUCER_IDS, key_of
+from odradek.controller.topic_names import TRANSACTION_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.timer import SystemTimer

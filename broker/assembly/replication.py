@@ -45,7 +45,7 @@ from odradek.timer.worker import Workers
 if TYPE_CHECKING:
     from odradek.broker.cluster.controller_channel import ControllerChannel
     from odradek.controller.zk.client import ZkClient
-    from odradek.network.client.connection import SocketWrapper
+    from odradek.network.socket_wrappers import SocketWrapper
 
 _PEER_TIMEOUT_MS = 10_000
 

@@ -18,7 +18,7 @@ from odradek.controller.feature_levels import KAFKA4, TIERED_STORAGE
 from odradek.controller.zk.znodes.payloads import BrokerInfo, EndPoint
 from odradek.log.cleaner.threads import CleanerConfig
 from odradek.log.config import BY_MACHINES, LogConfig
-from odradek.log.management.manager import LogManagerSettings
+from odradek.log.management.settings import LogManagerSettings
 from odradek.log.producers.state import ProducerStateConfig
 from odradek.network.server.config import ListenerConfig, SocketServerConfig
 from odradek.network.server.limits.connection_quotas import UNLIMITED

@@ -9,12 +9,12 @@ from collections.abc import Callable, Mapping
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.network.client.connection import ConnectionFailed, SocketWrapper
 from odradek.network.client.peer_connection import PeerConnection
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.machine_tags import StoppingBroker, StoppingBrokers
 from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest
 from odradek.network.protocol.replica_tags import tags_of
+from odradek.network.socket_wrappers import ConnectionFailed, SocketWrapper
 from odradek.timer.clock import Clock, pause
 from odradek.timer.worker import Worker
 

@@ -16,11 +16,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
-from odradek.network.client.connection import Connection, ConnectionFailed, CorrelationIds, SocketWrapper
+from odradek.network.client.connection import Connection, CorrelationIds
 from odradek.network.client.peer_connection import Openings, PeerConnection
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
+from odradek.network.socket_wrappers import ConnectionFailed, SocketWrapper
 from odradek.network.version import SOFTWARE_NAME, VERSION
 from odradek.timer.clock import Clock
 from odradek.timer.news import News, of_error

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from odradek.broker.config.kafka4 import NEEDS_KAFKA4 as NEEDS_KAFKA4
 from odradek.controller.feature_levels import KAFKA4
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from odradek.broker.config.keys.definition import ConfigError, ForbiddenConfigError, invalid
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS
+from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 logger = logging.getLogger("broker.tiering")

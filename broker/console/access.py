@@ -12,7 +12,6 @@ from collections.abc import Iterable
 from http import HTTPStatus
 
 from odradek.broker.monitoring.http.messages import HttpRequest
-from odradek.network.dns_rebinding import host_name as host_name
 from odradek.network.dns_rebinding import is_loopback, is_own_host
 
 OFF, LOOPBACK, ANYBODY = "off", "loopback", "any"

@@ -26,7 +26,7 @@ from odradek.network.tls.client import tls_wrapper
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
     from odradek.controller.zk.znodes.payloads import EndPoint
-    from odradek.network.client.connection import SocketWrapper
+    from odradek.network.socket_wrappers import SocketWrapper
     from odradek.timer.clock import Clock
 
 CLIENT_ID = "odradek-console"

@@ -5,18 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from odradek.client.offsets import EARLIEST as EARLIEST
-from odradek.client.offsets import LATEST as LATEST
 from odradek.client.offsets import find_offsets
 from odradek.client.routing import Failure
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
-from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
+from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed
 
 BROKER_TIMEOUT_MS = 1_500
 """For one broker of many: a page is not held up by one that is away."""

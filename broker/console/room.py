@@ -19,9 +19,9 @@ from odradek.broker.console.sessions import Failures, Session, Sessions, cookie_
 from odradek.broker.console.words import problem_of
 from odradek.broker.monitoring.http.messages import JSON, HttpRequest, HttpResponse, text_response
 from odradek.client.errors import CommandError
-from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ProtocolError
+from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed
 
 if TYPE_CHECKING:
     from odradek.broker.console.calls import Calls

@@ -13,8 +13,8 @@ from odradek.broker.coordinators.stored_records import StoredBatches
 from odradek.broker.replication.waiting.delayed_appends import waiters_of
 from odradek.log.partition.leader_appends import Run
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import RecordBatch
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable
 
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.replica import events
+from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.directory.admission import GO, HUNG_MS, REFUSE, WAIT, Admission, Use
 from odradek.log.directory.log_dir import Lane, LogDir
 from odradek.log.directory.watch import DiskWatch
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import SystemClock

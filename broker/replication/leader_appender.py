@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple, Protocol
 
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
@@ -16,12 +15,12 @@ from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, ReplicatedCallback, Waiter
 from odradek.broker.replication.waiting.delayed_produce import DelayedProduce, ProduceCallback
+from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.errors import DecompressionError, LogError, UnknownCompressionError
 from odradek.log.partition.leader_appends import LogAppendInfo, Run
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.entry import VerificationGuard
-from odradek.log.records.append_types import drop_frames
-from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.records.append_types import AppendOrigin, drop_frames
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 

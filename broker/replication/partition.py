@@ -11,7 +11,6 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any
 
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, transition
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import CommittedIsr, IsrState, LeaderAndIsr, LeaderRecoveryState
@@ -22,6 +21,7 @@ from odradek.broker.replication.replica.machine import Replica
 from odradek.broker.replication.replica.start import prepare_start_to_follow, take_over_start
 from odradek.broker.replication.replica.state import StoreWait
 from odradek.controller.elections.quorum import machines_of, spanned, spare
+from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.deletion.cuts import keep_gap, start_after_remote
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
 from odradek.log.partition.follower_appends import append_unflushed

@@ -50,7 +50,7 @@ from odradek.log.errors import StorageError
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.entry import VerificationGuard
-from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.platform.disk import awaited

@@ -12,7 +12,7 @@ from odradek.network.protocol.errors import ErrorCode
 
 if TYPE_CHECKING:
     from odradek.log.partition.local.fetch_data import FetchIsolation
-    from odradek.log.records.validation.appends import Conversion
+    from odradek.log.records.append_types import Conversion
 
 CONSUMER_REPLICA_ID = -1
 DEBUGGING_REPLICA_ID = -2

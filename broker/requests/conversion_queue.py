@@ -19,9 +19,9 @@ from typing import TypeVar
 from odradek.log.config import LogConfig
 from odradek.log.partition.conversion_process import MAX_FILES, ConversionProcess, ConversionProcessDiedError
 from odradek.log.partition.down_conversion import Convert, Converted, Source, convert_here
+from odradek.log.records.append_types import UpConverted
 from odradek.log.records.batch import Buffer
 from odradek.log.records.old_formats import iter_entries
-from odradek.log.records.validation.appends import UpConverted
 from odradek.timer.clock import Clock
 from odradek.timer.worker import Worker, Workers
 

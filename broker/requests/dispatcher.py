@@ -13,7 +13,7 @@ import logging
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from odradek.broker.cluster.features import NEEDS_KAFKA4
+from odradek.broker.config.kafka4 import NEEDS_KAFKA4
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.failures import fail_call, refuse_malformed
 from odradek.broker.requests.gates.broker_requests import is_from_broker

@@ -7,7 +7,6 @@ from functools import partial
 from typing import TypeVar
 
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.failures import call_of as call_of
 from odradek.broker.requests.failures import fail_request
 from odradek.network.server.requests.request import Request
 

@@ -19,7 +19,7 @@ from odradek.network.tls.stores import TlsConfigError
 
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
-    from odradek.network.client.connection import SocketWrapper
+    from odradek.network.socket_wrappers import SocketWrapper
     from odradek.timer.clock import Clock
 
 

@@ -17,9 +17,7 @@ from odradek.broker.cluster.registration import StoppedAtStartError
 from odradek.broker.config.kafka_config import KafkaConfig, read_properties
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.server.broker_server import BrokerServer
-from odradek.broker.server.command_line import parse_overrides as parse_overrides
-from odradek.broker.server.command_line import refuse, require_log_dirs, warn_of_unknown
-from odradek.broker.server.exit_codes import WRONG_CONFIGURATION as WRONG_CONFIGURATION
+from odradek.broker.server.command_line import parse_overrides, refuse, require_log_dirs, warn_of_unknown
 from odradek.broker.server.exit_codes import check_exit_codes, exit_code
 from odradek.broker.server.start_failures import explain
 from odradek.broker.server.stop_signals import catch_stop_signals

@@ -10,8 +10,7 @@ from __future__ import annotations
 
 import signal
 
-from odradek.platform.processes import STOP_SIGNALS as STOP_SIGNALS
-from odradek.platform.processes import read_signals, signal_pipe
+from odradek.platform.processes import STOP_SIGNALS, read_signals, signal_pipe
 
 
 class StopSignals:

@@ -15,10 +15,11 @@ from typing import TYPE_CHECKING, Protocol
 from odradek.controller.channel.interface import ResponseCallback
 from odradek.controller.config import ControllerConfig
 from odradek.controller.zk.znodes.payloads import BrokerInfo
-from odradek.network.client.connection import CorrelationIds, SocketWrapper
+from odradek.network.client.connection import CorrelationIds
 from odradek.network.client.peer_connection import Openings, PeerConnection
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.message import Request, Response
+from odradek.network.socket_wrappers import SocketWrapper
 from odradek.timer.metrics import NULL_METRICS
 from odradek.timer.news import News, of_error
 from odradek.timer.worker import Worker, Workers

@@ -30,8 +30,9 @@ from odradek.log.partition.local.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.producer_replay import rebuild_producer_state
 from odradek.log.partition.start.events import Cutting, Placed
+from odradek.log.producers.entry import ProducerStateEntry
 from odradek.log.producers.snapshot import decode_snapshot
-from odradek.log.producers.state import ProducerStateEntry, ProducerStateManager
+from odradek.log.producers.state import ProducerStateManager
 from odradek.log.segments.collection import LogSegments
 from odradek.log.segments.salvage import (
     is_torn_write,

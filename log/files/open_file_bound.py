@@ -14,8 +14,7 @@ from typing import Protocol, TypeVar
 from weakref import WeakSet
 
 from odradek.log.files.handles import NamedFile
-from odradek.log.files.spare_descriptors import NO_DESCRIPTOR as NO_DESCRIPTOR
-from odradek.log.files.spare_descriptors import with_spare
+from odradek.log.files.spare_descriptors import NO_DESCRIPTOR, with_spare
 from odradek.platform.disk import watched
 from odradek.platform.files import os
 

@@ -18,7 +18,7 @@ from odradek.log.errors import CorruptRecordError
 from odradek.log.integrity.segment_check import SegmentCheck
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.producer_replay import load_producers, producers_before, stored_producers
-from odradek.log.producers.state import ProducerStateEntry
+from odradek.log.producers.entry import ProducerStateEntry
 from odradek.log.records.batch import NO_LEADER_EPOCH, NO_TIMESTAMP, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import BatchBuilder, ControlType, EndTxnMarker, build_end_txn_marker, marker_of

@@ -59,8 +59,6 @@ from odradek.timer.worker import Workers
 
 logger = logging.getLogger("log.management.manager")
 
-__all__ = ["LogManager", "LogManagerSettings"]
-
 
 class LogManager:
     """Creates, finds, cuts and deletes logs. Background work: `maintenance`; moves between directories: `moves`."""

@@ -39,8 +39,9 @@ from odradek.log.errors import (
 from odradek.log.files.file_range import LogFileRange, MemoryRange, OpenFile
 from odradek.log.files.handles import pread_fully, write_fully
 from odradek.log.partition.down_conversion import Converted, Source, converted_pieces, is_too_new
+from odradek.log.records.append_types import AppendOrigin, UpConverted
 from odradek.log.records.batch import Buffer
-from odradek.log.records.validation.appends import AppendOrigin, UpConverted, validate_for_leader
+from odradek.log.records.validation.appends import validate_for_leader
 from odradek.platform.helper_process import leave_signals_to_the_broker, reap, start_helper
 from odradek.timer.clock import SystemClock
 

@@ -25,8 +25,7 @@ from collections.abc import Callable, Iterable
 
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError
-from odradek.log.files.damage_file import FILE_IS_GONE, write_damage
-from odradek.log.files.damage_file import Damage as Damage
+from odradek.log.files.damage_file import FILE_IS_GONE, Damage, write_damage
 from odradek.log.files.seals import UNKNOWN, Seal, read_seal, sync_seals, write_seal
 from odradek.log.partition.missing import Missing, MissingRanges
 from odradek.log.partition.state import LogBase

@@ -17,8 +17,9 @@ from odradek.log.errors import (
 from odradek.log.partition.leader_appends import LogAppendInfo
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.entry import BatchMetadata, CompletedTxn, ProducerAppendInfo, ProducerStateEntry
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import CONTROL_MASK, MAX_INT32, TRANSACTIONAL_MASK, Buffer, RecordBatch
-from odradek.log.records.validation.appends import AppendOrigin, Produced, scan_replicated
+from odradek.log.records.validation.appends import Produced, scan_replicated
 from odradek.log.segments.segment import MAX_RELATIVE_OFFSET
 
 logger = logging.getLogger("log.appends")

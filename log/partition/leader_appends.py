@@ -27,11 +27,10 @@ from odradek.log.producers.entry import (
     ProducerStateEntry,
     VerificationGuard,
 )
-from odradek.log.records.append_types import AppendOrigin, CheckedBatch, refused
+from odradek.log.records.append_types import AppendOrigin, CheckedBatch, Conversion, refused
 from odradek.log.records.batch import LOG_OVERHEAD, MAGIC_OFFSET, RecordBatch
 from odradek.log.records.budget import Budget
 from odradek.log.records.traits import CONTROL, NEEDS_APPEND_TIME, NEEDS_CREATE_TIME, REBUILT, REFUSED, TRANSACTIONAL
-from odradek.log.records.validation.appends import Conversion
 from odradek.log.records.validation.batch_checks import check_batch, check_own
 
 MAX_BATCHES_PER_WRITE: Final = 128

@@ -28,13 +28,8 @@ from odradek.log.partition.local.fetch_data import FetchDataInfo, FetchIsolation
 from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.offsets import LogOffsets
-from odradek.log.producers.state import (
-    ActiveProducer,
-    CompletedTxn,
-    ProducerAppendInfo,
-    ProducerStateManager,
-    VerificationGuard,
-)
+from odradek.log.producers.entry import CompletedTxn, ProducerAppendInfo, VerificationGuard
+from odradek.log.producers.state import ActiveProducer, ProducerStateManager
 from odradek.log.segments.txn_index import AbortedTxn
 
 if TYPE_CHECKING:

@@ -16,9 +16,10 @@ from itertools import chain
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError, CorruptSnapshotError, OffsetMovedError
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.producers.entry import NUM_BATCHES_TO_RETAIN
+from odradek.log.producers.entry import NUM_BATCHES_TO_RETAIN, CompletedTxn, ProducerStateEntry
 from odradek.log.producers.snapshot import encode_snapshot, list_snapshots, read_snapshot, snapshot_name
-from odradek.log.producers.state import CompletedTxn, ProducerStateEntry, ProducerStateManager
+from odradek.log.producers.state import ProducerStateManager
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import (
     CONTROL_MASK,
     HEADER_SIZE,
@@ -29,8 +30,8 @@ from odradek.log.records.batch import (
 )
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import EndTxnMarker, marker_of
-from odradek.log.records.scan.bulk import HEADERS, Scan
-from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.records.scan.bulk import Scan
+from odradek.log.records.scan.python_bulk import HEADERS
 from odradek.log.segments.batch_scan import READ_BYTES, intact_in
 from odradek.log.segments.bulk_reads import scan_file
 from odradek.log.segments.collection import LogSegments

@@ -21,7 +21,7 @@ from odradek.log.files.checkpoint import CheckpointFile
 from odradek.log.files.damage_file import Damage
 from odradek.log.files.missing_front import NO_FRONT
 from odradek.log.files.names import INDEX_SUFFIXES, LOG_SUFFIX, DirectoryKind, is_of_segment, offset_of, parse_dir_name
-from odradek.log.files.open_file_bound import NO_DESCRIPTOR
+from odradek.log.files.spare_descriptors import NO_DESCRIPTOR
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata

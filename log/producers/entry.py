@@ -15,6 +15,7 @@ from odradek.log.errors import (
     OutOfOrderSequenceError,
     TransactionCoordinatorFencedError,
 )
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import (
     MAX_INT32,
     NO_PRODUCER_EPOCH,
@@ -25,7 +26,6 @@ from odradek.log.records.batch import (
     increment_sequence,
 )
 from odradek.log.records.record import ControlType, EndTxnMarker, marker_of
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 
 logger = logging.getLogger("log.producer_entry")

@@ -20,7 +20,6 @@ from odradek.log.files.handles import rename_if_exists, unlink_if_exists
 from odradek.log.files.names import DELETED_SUFFIX
 from odradek.log.files.spare_descriptors import opened_with_spare
 from odradek.log.producers.entry import (
-    BatchMetadata,
     CompletedTxn,
     ProducerAppendInfo,
     ProducerStateEntry,
@@ -36,23 +35,12 @@ from odradek.log.producers.snapshot import (
     write_snapshot,
 )
 from odradek.log.producers.unstable_transactions import UnstableTransactions
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import RecordBatch
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import full_sync, watched
 from odradek.timer.clock import Clock
 from odradek.timer.pacing import paced
-
-__all__ = [
-    "ActiveProducer",
-    "BatchMetadata",
-    "CompletedTxn",
-    "ProducerAppendInfo",
-    "ProducerStateConfig",
-    "ProducerStateEntry",
-    "ProducerStateManager",
-    "VerificationGuard",
-]
 
 logger = logging.getLogger("log.producer_state")
 

@@ -14,14 +14,13 @@ from odradek.log.errors import CorruptRecordError, InvalidRecordError
 from odradek.log.files.read_errors import UnreadableError
 from odradek.log.integrity.inspection import stored_epoch
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
-from odradek.log.partition.producer_replay import decisive_batches
-from odradek.log.partition.producer_replay import load_producers as load_producers
-from odradek.log.partition.producer_replay import rebuild_producer_state as rebuild_producer_state
+from odradek.log.partition.producer_replay import decisive_batches, load_producers
 from odradek.log.producers.state import ProducerStateManager
 from odradek.log.records.batch import (
     RecordBatch,
 )
-from odradek.log.records.scan.bulk import HEADERS, Scan
+from odradek.log.records.scan.bulk import Scan
+from odradek.log.records.scan.python_bulk import HEADERS
 from odradek.log.segments.batch_scan import intact_in
 from odradek.log.segments.bulk_reads import scan_file
 from odradek.log.segments.collection import LogSegments

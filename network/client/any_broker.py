@@ -16,9 +16,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from odradek.network.client.cluster_metadata import BrokerAddress
-from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed, RequestTimedOut
+from odradek.network.client.connection import RequestTimedOut
 from odradek.network.client.connection_pool import ConnectionPool
 from odradek.network.client.long_waits import LongWaits
+from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock

@@ -14,14 +14,8 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.network.client.any_broker import AnyBroker
 from odradek.network.client.cluster_metadata import BrokerAddress, ClusterMetadata, TopicMetadata
-from odradek.network.client.connection import (
-    AuthenticationFailed,
-    Connection,
-    ConnectionFailed,
-    RequestTimedOut,
-    SocketWrapper,
-)
-from odradek.network.client.connection_pool import ConnectionPool, UnsupportedVersion, Versions
+from odradek.network.client.connection import Connection, RequestTimedOut
+from odradek.network.client.connection_pool import ConnectionPool, Versions
 from odradek.network.client.long_waits import LongWaits
 from odradek.network.client.lookout import Lookout
 from odradek.network.protocol.api import API, ApiKey
@@ -29,12 +23,12 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.replica_tags import MARK
+from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed, SocketWrapper
 
 if TYPE_CHECKING:
     from odradek.network.protocol.message import Request
     from odradek.timer.clock import Clock
 
-__all__ = ["ClusterClient", "ClusterMetadata", "ClusterUnavailable", "UnsupportedVersion"]
 
 GROUP_COORDINATOR = 0
 TRANSACTION_COORDINATOR = 1

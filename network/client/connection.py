@@ -19,11 +19,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from odradek.network.addresses import ipv4_first
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.header import RequestHeader, decode_response, encode_request_parts
-from odradek.network.socket_wrappers import AuthenticationFailed as AuthenticationFailed
-from odradek.network.socket_wrappers import ConnectionFailed as ConnectionFailed
-from odradek.network.socket_wrappers import Secured as Secured
-from odradek.network.socket_wrappers import Session as Session
-from odradek.network.socket_wrappers import SocketWrapper as SocketWrapper
+from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed, Secured, Session, SocketWrapper
 from odradek.platform import IS_WINDOWS
 from odradek.platform.sockets import refuse_quickly, send_joined
 

@@ -12,17 +12,12 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.network.client.cluster_metadata import BrokerAddress
-from odradek.network.client.connection import (
-    AuthenticationFailed,
-    Connection,
-    ConnectionFailed,
-    RequestTimedOut,
-    SocketWrapper,
-)
+from odradek.network.client.connection import Connection, RequestTimedOut
 from odradek.network.client.long_waits import LongWaits
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
+from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed, SocketWrapper
 from odradek.network.version import SOFTWARE_NAME, VERSION
 
 if TYPE_CHECKING:

@@ -11,7 +11,8 @@ import socket
 import threading
 from typing import TYPE_CHECKING, Any, Final
 
-from odradek.network.client.connection import Connection, ConnectionFailed, RequestTimedOut
+from odradek.network.client.connection import Connection, RequestTimedOut
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.aside import run_aside
 
 if TYPE_CHECKING:

@@ -9,18 +9,18 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from odradek.network.client.connection import Secured
 from odradek.network.client.jaas_file import DEFAULT_MECHANISM, JAAS_CONFIG, login_of_file
 from odradek.network.client.mechanisms import CLIENT_HANDLER, client_mechanism
 from odradek.network.oauth.keys import KEYS as OAUTH_KEYS
 from odradek.network.sasl.jaas import JaasError, parse_single
 from odradek.network.sasl.kerberos import SERVICE_NAME
 from odradek.network.sasl.login import login_wrapper
+from odradek.network.socket_wrappers import Secured
 from odradek.network.tls.client import CurrentContext, tls_wrapper
 from odradek.network.tls.settings import KEYS as TLS_KEYS
 
 if TYPE_CHECKING:
-    from odradek.network.client.connection import Session, SocketWrapper
+    from odradek.network.socket_wrappers import Session, SocketWrapper
     from odradek.timer.clock import Clock
 
 CLIENT_KEYS = ("security.protocol", "sasl.mechanism", JAAS_CONFIG, SERVICE_NAME, CLIENT_HANDLER, *OAUTH_KEYS, *TLS_KEYS)

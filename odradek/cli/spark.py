@@ -10,9 +10,9 @@ import click
 from odradek.cli.connection.profiles import find
 from odradek.cli.schemas.dev_registry import dev_registry
 from odradek.client.errors import CommandError
-from odradek.spark_jobs.jobs import DEV_REGISTRY, RUNNING_CLUSTER
-from odradek.spark_jobs.jobs.command import LAUNCHER
-from odradek.spark_jobs.jobs.command import JobGroup as JobGroup
+from odradek.spark_jobs.driver import RUNNING_CLUSTER
+from odradek.spark_jobs.jobs import DEV_REGISTRY
+from odradek.spark_jobs.jobs.command import LAUNCHER, JobGroup
 from odradek.timer.plurals import counted
 
 

@@ -8,8 +8,8 @@ import ssl
 from collections.abc import Iterator
 
 from odradek.network.client.cluster_client import parse_bootstrap
-from odradek.network.client.connection import AuthenticationFailed
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
+from odradek.network.socket_wrappers import AuthenticationFailed
 
 _ACL = "ask for an ACL that allows it, or connect as another user"
 _REPLICAS = "start the offline brokers, or lower min.insync.replicas; `odradek cluster health` shows them"

@@ -16,11 +16,12 @@ from odradek.client.routing import Channel, Failure, address_of, has_left, is_re
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import BrokerAddress
-from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed, RequestTimedOut
+from odradek.network.client.connection import RequestTimedOut
 from odradek.network.client.connection_pool import choose_version
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed
 from odradek.timer.clock import Clock, pause
 
 T = TypeVar("T")

@@ -11,9 +11,9 @@ from odradek.client.routing import Failure, leader_of, note_wait
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
-from odradek.network.client.connection import AuthenticationFailed
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
+from odradek.network.socket_wrappers import AuthenticationFailed
 from odradek.timer.clock import Clock, pause
 
 EARLIEST, LATEST = -2, -1

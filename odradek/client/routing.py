@@ -9,9 +9,10 @@ from typing import Any, NamedTuple
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import BrokerAddress, TopicMetadata
-from odradek.network.client.connection import AuthenticationFailed, Connection
+from odradek.network.client.connection import Connection
 from odradek.network.client.connection_pool import Versions
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.socket_wrappers import AuthenticationFailed
 
 Failure = ApiError | OSError
 _SILENCE_MS = 1_000

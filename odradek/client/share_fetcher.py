@@ -14,12 +14,12 @@ from odradek.log.records.batch import Buffer
 from odradek.log.records.visibility import with_visibility
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
 from odradek.network.client.connection_pool import choose_version
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages import share_acknowledge as acknowledge
 from odradek.network.protocol.messages import share_fetch as fetch
+from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed
 
 _ACCEPT = 1
 _RECORD_LIMIT_MODE = 1

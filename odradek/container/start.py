@@ -10,9 +10,9 @@ import sys
 from collections.abc import Sequence
 from typing import NoReturn
 
-from odradek.broker.server.stop_signals import STOP_SIGNALS
 from odradek.container.layout import Layout
 from odradek.platform import deny_others
+from odradek.platform.processes import STOP_SIGNALS
 
 _REFUSED = 2
 _NOT_FOUND = 127

@@ -17,12 +17,13 @@ from odradek.broker.monitoring.logging.formats import formatter
 from odradek.broker.security.zookeeper_options import session_options
 from odradek.broker.server.exit_codes import check_exit_codes, exit_code
 from odradek.broker.server.start_failures import explain
-from odradek.broker.server.stop_signals import STOP_SIGNALS, catch_stop_signals
+from odradek.broker.server.stop_signals import catch_stop_signals
 from odradek.broker.server.succession import END_MS, Life, end_session
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.dev.children.child import ODRADEK
 from odradek.dev.zookeeper.embedded import SocketZooKeeper
+from odradek.platform.processes import STOP_SIGNALS
 from odradek.processes import settings
 from odradek.processes.messages import Order
 from odradek.processes.probes import Probes

@@ -17,8 +17,8 @@ from itertools import islice
 
 from odradek.client.admin.permissions import TOPICS_PER_REQUEST, authorized_operations
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection import AuthenticationFailed
 from odradek.network.protocol.errors import ApiError, ProtocolError
+from odradek.network.socket_wrappers import AuthenticationFailed
 from odradek.registry.errors import Code, RestError
 from odradek.registry.names import split
 from odradek.schemas.registry.subjects import acl_topic

@@ -15,7 +15,8 @@ from odradek.client.placement.machines import machine_count
 from odradek.client.routing import is_retriable
 from odradek.log.config import MAX_INT64
 from odradek.log.records.batch import CONTROL_MASK, TRANSACTIONAL_MASK, Buffer
-from odradek.log.records.scan.bulk import VALUES, scans
+from odradek.log.records.scan.bulk import scans
+from odradek.log.records.scan.python_bulk import VALUES
 from odradek.log.records.visibility import is_hidden
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from odradek.network.inputs.limits import measure as measure
-
 MAX_DEPTH = 100
 """Levels of records, arrays and maps. Protobuf's own parsers have the same limit."""
 

@@ -9,21 +9,14 @@ from odradek.schemas.cache import remembered
 from odradek.schemas.errors import (
     MissingPackageError,
     RecordError,
-    RegistryError,
-    SchemaError,
     UnknownSchemaError,
     UnsupportedSchemaError,
 )
-from odradek.schemas.framing import MAX_SCHEMA_ID, frame_head, is_framed
+from odradek.schemas.framing import MAX_SCHEMA_ID, frame_head
 from odradek.schemas.identity import Headers, framed, split
 from odradek.schemas.json_schema.codec import JsonCodec
 from odradek.schemas.protobuf.codec import ProtobufCodec
 from odradek.schemas.registry.client import AVRO, PROTOBUF, Registry, Schema
-
-__all__ = [
-    "Decoded", "MissingPackageError", "RecordError", "RegistryError", "SchemaError", "UnsupportedSchemaError",
-    "ValueDecoder", "ValueEncoder", "is_framed",
-]  # fmt: skip
 
 
 class Decoded(NamedTuple):

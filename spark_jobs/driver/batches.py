@@ -11,8 +11,8 @@ from typing import Any
 
 import click
 
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.spark_jobs.connector.cluster import ClusterMetadata, DataLossError, SubscriptionError
 from odradek.spark_jobs.connector.patches.jvm_log import mute
 from odradek.spark_jobs.driver.checkpoint import Checkpoint

@@ -1,8 +1,5 @@
 """Jobs, each a module with a ``main``: for ``odradek spark JOB`` and for spark-submit."""
 
-from odradek.spark_jobs.driver import RUNNING_CLUSTER as RUNNING_CLUSTER
-from odradek.spark_jobs.driver import require_spark as require_spark
-
 JOBS = {
     "archive": "Archive topics to Parquet or Delta Lake, exactly once.",
     "mirror": "Copy topics to another cluster and translate consumer group offsets.",

@@ -23,9 +23,7 @@ from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import F, Files, Launch, kafka_options, say, spark_options, topic_options
 from odradek.spark_jobs.jobs.backup.archive_origins import correct_path, file_name, misplaced_topics
 from odradek.spark_jobs.jobs.backup.keeper import Keeper, complete_schemas, keep_schemas
-from odradek.spark_jobs.jobs.backup.progress import CHECKPOINT as CHECKPOINT
-from odradek.spark_jobs.jobs.backup.progress import STATE as STATE
-from odradek.spark_jobs.jobs.backup.progress import note_position, resume
+from odradek.spark_jobs.jobs.backup.progress import CHECKPOINT, STATE, note_position, resume
 from odradek.spark_jobs.jobs.registry_options import context_option, registry_options
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.options.read import ReadOptions

@@ -6,7 +6,8 @@ import importlib
 
 import click
 
-from odradek.spark_jobs.jobs import JOBS, require_spark
+from odradek.spark_jobs.driver import require_spark
+from odradek.spark_jobs.jobs import JOBS
 from odradek.spark_jobs.workers.archives import own_archive
 
 LAUNCHER = """\

@@ -15,8 +15,8 @@ from typing import Any
 import click
 
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.driver.batches import await_open_transactions, reported_errors

@@ -13,8 +13,9 @@ import click
 from click.core import ParameterSource
 
 from odradek.client.errors import CommandError
+from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry.admin import RegistryAdmin
-from odradek.schemas.registry.client import RegistryError, open_registry
+from odradek.schemas.registry.client import open_registry
 from odradek.spark_jobs.driver.session import F
 from odradek.spark_jobs.jobs import DEV_REGISTRY
 from odradek.spark_jobs.options.connection import BOOTSTRAP

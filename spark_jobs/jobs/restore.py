@@ -20,10 +20,11 @@ from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.driver.batches import reported_errors
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import Launch, kafka_options, say, spark_options
-from odradek.spark_jobs.jobs.archive import CHECKPOINT, STATE, format_option, open_archive, with_settings
+from odradek.spark_jobs.jobs.archive import format_option, open_archive, with_settings
 from odradek.spark_jobs.jobs.backup import target as steps
 from odradek.spark_jobs.jobs.backup.archive_origins import MIXED
 from odradek.spark_jobs.jobs.backup.catalog import Catalog, read_catalog
+from odradek.spark_jobs.jobs.backup.progress import CHECKPOINT, STATE
 from odradek.spark_jobs.jobs.backup.restored_topics import TargetTopics
 from odradek.spark_jobs.jobs.backup.schemas import Schemas
 from odradek.spark_jobs.jobs.backup.settings import Extent

@@ -13,11 +13,13 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from odradek.client.admin.topics import BROKER_DEFAULT
 from odradek.network.inputs.text_files import read_text
 from odradek.spark_jobs.driver.batches import reported_errors, with_defaults
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import Files, Launch, kafka_options, pairs, spark_options, topic_options
-from odradek.spark_jobs.jobs.archive import STATE, TABLE_STATE
+from odradek.spark_jobs.jobs.archive import TABLE_STATE
+from odradek.spark_jobs.jobs.backup.progress import STATE
 from odradek.spark_jobs.jobs.key_options import KeyOptions, key_options
 from odradek.spark_jobs.jobs.registry_options import (
     REGISTRY_VARIABLE,
@@ -27,7 +29,7 @@ from odradek.spark_jobs.jobs.registry_options import (
     login_options,
 )
 from odradek.spark_jobs.jobs.sizing import fit_batches, open_for_topics
-from odradek.spark_jobs.jobs.target_topics import BROKER_DEFAULT, ensure_topics
+from odradek.spark_jobs.jobs.target_topics import ensure_topics
 from odradek.spark_jobs.options.connection import connection_options
 from odradek.spark_jobs.options.read import ALL_COLUMNS, ReadOptions
 from odradek.spark_jobs.options.write import WriteOptions
@@ -194,8 +196,7 @@ def _values(
     if registry is None and any([message, *client.values()]):
         raise click.UsageError("--message and the --registry-* options need --schema-registry")
     try:
-        from odradek.schemas.registry.client import RegistryError
-        from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError
+        from odradek.schemas.errors import RegistryError, UnsupportedSchemaError
         from odradek.spark_jobs.schemas.outages import open_for_query
         from odradek.spark_jobs.tables.columns.decoding import JsonValues, RawValues, RegistryValues
     except ImportError as error:

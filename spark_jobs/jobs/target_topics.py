@@ -6,8 +6,7 @@ from collections.abc import Mapping
 
 import click
 
-from odradek.client.admin.topics import BROKER_DEFAULT as BROKER_DEFAULT
-from odradek.client.admin.topics import create_topic
+from odradek.client.admin.topics import BROKER_DEFAULT, create_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs.driver.session import say

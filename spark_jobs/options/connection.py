@@ -22,7 +22,7 @@ from odradek.spark_jobs.workers.contact import Contact
 from odradek.timer.clock import SystemClock
 
 if TYPE_CHECKING:
-    from odradek.network.client.connection import SocketWrapper
+    from odradek.network.socket_wrappers import SocketWrapper
     from odradek.timer.clock import Clock
 
 logger = logging.getLogger("spark_jobs.connection")

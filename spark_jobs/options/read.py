@@ -15,18 +15,16 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from odradek.network.client.security import ClientSecurity
 from odradek.network.inputs.java_regex import PatternError, compile_java
-from odradek.spark_jobs.options.checks import OptionError, check_names, is_number
-from odradek.spark_jobs.options.checks import count as count
-from odradek.spark_jobs.options.checks import positive as positive
+from odradek.spark_jobs.options.checks import OptionError, check_names, count, is_number, positive
 from odradek.spark_jobs.options.connection import (
     BOOTSTRAP,
     CLIENT_ID,
     ClientSettings,
     client_security_of,
+    client_settings,
     count_or_unset,
     required_bootstrap,
 )
-from odradek.spark_jobs.options.connection import client_settings as client_settings
 
 if TYPE_CHECKING:
     from odradek.spark_jobs.options.store import StoreOptions

@@ -8,9 +8,15 @@ from dataclasses import dataclass, field, replace
 
 from odradek.log.records.compression.codecs import Codec
 from odradek.network.client.security import ClientSecurity
-from odradek.spark_jobs.options.checks import OptionError, check_names
-from odradek.spark_jobs.options.connection import CLIENT_ID, ClientSettings, client_security_of, required_bootstrap
-from odradek.spark_jobs.options.read import client_settings, count, flag, positive
+from odradek.spark_jobs.options.checks import OptionError, check_names, count, positive
+from odradek.spark_jobs.options.connection import (
+    CLIENT_ID,
+    ClientSettings,
+    client_security_of,
+    client_settings,
+    required_bootstrap,
+)
+from odradek.spark_jobs.options.read import flag
 
 _TOPIC_NAME = re.compile(r"[a-zA-Z0-9._-]{1,249}")
 _WRITE_ID = re.compile(r"[a-zA-Z0-9._-]{1,150}")

@@ -10,8 +10,7 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
-from odradek.client.outgoing import Batch as Batch
-from odradek.client.outgoing import packed
+from odradek.client.outgoing import Batch, packed
 from odradek.log.records.compression.codecs import Codec
 from odradek.spark_jobs.records import encode_loop as enc
 from odradek.spark_jobs.records.encode_loop import Int64s

@@ -7,13 +7,7 @@ from typing import Any, Protocol
 
 import pyarrow as pa
 
-from odradek.schemas.cache import MAX_WRITERS, remembered
-from odradek.schemas.errors import MissingPackageError, RecordError, UnsupportedSchemaError, missing
 from odradek.schemas.registry.client import Schema
-
-__all__ = [
-    "MAX_WRITERS", "Decoder", "MissingPackageError", "RecordError", "UnsupportedSchemaError", "missing", "remembered",
-]  # fmt: skip
 
 
 class Decoder(Protocol):

@@ -14,8 +14,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyspark.sql.types import ArrayType, MapType, StringType, StructField, StructType
 
+from odradek.schemas.errors import MissingPackageError, RecordError, UnknownSchemaError, UnsupportedSchemaError
 from odradek.schemas.identity import HEADER_NAMES, invalid_header
-from odradek.schemas.registry.client import AVRO, PROTOBUF, Registry, Schema, UnknownSchemaError
+from odradek.schemas.registry.client import AVRO, PROTOBUF, Registry, Schema
 from odradek.schemas.registry.lookups import for_one_batch
 from odradek.spark_jobs.connector.writing.sink import write_batches
 from odradek.spark_jobs.options.write import WriteOptions
@@ -25,7 +26,7 @@ from odradek.spark_jobs.schemas.avro.decoder import AvroDecoder
 from odradek.spark_jobs.schemas.carried import check_carried
 from odradek.spark_jobs.schemas.columnar.arrays import valid_of
 from odradek.spark_jobs.schemas.columnar.program import Program
-from odradek.spark_jobs.schemas.decoders import Decoder, MissingPackageError, RecordError, UnsupportedSchemaError
+from odradek.spark_jobs.schemas.decoders import Decoder
 from odradek.spark_jobs.schemas.framing import frames_of
 from odradek.spark_jobs.schemas.json_schema.decoder import JsonDecoder
 from odradek.spark_jobs.schemas.originals import letter_columns

@@ -3,9 +3,9 @@ import pytest
 from odradek.client.admin.topics import create_topic, partition_count
 from odradek.client.offsets import EARLIEST, LATEST, find_offsets
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.connection import AuthenticationFailed
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.list_offsets import ListOffsetsResponse
+from odradek.network.socket_wrappers import AuthenticationFailed
 from tests.client.topics import login
 from tests.support import wire
 from tests.support.lost_responses import lose_responses

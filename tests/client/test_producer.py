@@ -5,9 +5,9 @@ import pytest
 from odradek.client.producer import ProduceError, Producer, ProducerSettings
 from odradek.client.transaction import Transaction
 from odradek.network.client.cluster_client import ClusterUnavailable
-from odradek.network.client.connection import AuthenticationFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.produce import ProduceResponse
+from odradek.network.socket_wrappers import AuthenticationFailed
 from tests.client.topics import Topic, batch, login
 from tests.support import wire
 from tests.support.lost_responses import forget_batch, lose_responses

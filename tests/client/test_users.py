@@ -2,13 +2,13 @@
 
 from odradek.broker.console.api.produce import RecordProducer
 from odradek.broker.console.question import Question
-from odradek.broker.console.reading import LATEST, offsets
+from odradek.broker.console.reading import offsets
 from odradek.broker.console.records.responses import responses
 from odradek.cli.records.bench_loads import ProduceLoad
 from odradek.cli.records.consuming.ranges import Range
 from odradek.cli.records.consuming.session import Session
 from odradek.cli.records.consuming.subscription import Subscription
-from odradek.client.groups.offsets import EARLIEST
+from odradek.client.offsets import EARLIEST, LATEST
 from odradek.log.records.record import iter_records
 from odradek.network.protocol.messages.produce import ProduceResponse
 from odradek.timer.chance import SeededChance

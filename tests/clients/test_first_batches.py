@@ -14,8 +14,8 @@ import odradek
 from odradek.client.producer import Producer, ProducerSettings
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.client.topics import batch
 from tests.reference import kafka
 from tests.support import wire

@@ -10,7 +10,6 @@ import pytest
 
 from odradek.client.admin.users import new_password
 from odradek.dev.children.child import free_ports
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
     ScramCredentialDeletion,
@@ -24,6 +23,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
 )
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.sasl.scram_credential import MECHANISMS
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.support.cluster import HOST, Cluster
 from tests.support.polling import eventually
 from tests.support.registry import Registry, Rest

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from odradek.network.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.site.test_site import commands_in
 from tests.support import wire
 from tests.support.cluster import ROOT, running_cluster

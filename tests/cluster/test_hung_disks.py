@@ -8,8 +8,8 @@ import re
 
 import pytest
 
-from odradek.broker.internal_topic_names import TRANSACTION_TOPIC
 from odradek.broker.requests.gates.stalled_disks import MAX_WAITING_BYTES
+from odradek.controller.topic_names import TRANSACTION_TOPIC
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.broker.coordinators.share.keys import _partition
 from odradek.broker.coordinators.share.persister import ShareKey
-from odradek.broker.internal_topic_names import SHARE_TOPIC
+from odradek.controller.topic_names import SHARE_TOPIC
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.executor import MAX_SPARES
 from tests.cluster.hanging_site import NEVER_STALLED, write

@@ -16,11 +16,12 @@ from pathlib import Path
 import pytest
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
 from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.contract.test_acls import create, creation, filter_of
 from tests.contract.test_quotas import alter as alter_quota
 from tests.contract.test_sasl import deletion, upsertion

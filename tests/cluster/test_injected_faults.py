@@ -14,11 +14,12 @@ from odradek.cluster.records import client_security
 from odradek.dev.faults.parts import selectors_of
 from odradek.dev.faults.rules import CLIENT_APIS
 from odradek.errors import ClusterTimeoutError, FaultNotFiredError, InvalidFaultError
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.clock import SystemClock
 from tests.support.polling import eventually
 from tests.support.wire import batch, fetch_request, fresh_name, produce_request

@@ -9,10 +9,11 @@ from testcontainers.core.waiting_utils import wait_for_logs
 
 from odradek import ClusterError
 from odradek.dev.children.child import free_ports, is_listening
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.client.security import client_security
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.testing import KafkaContainer, RedpandaContainer, kafka_config
 from tests.support.certificates import PASSWORD, Authority
 from tests.support.cluster import CLOCK, HOST

@@ -4,7 +4,7 @@ import json
 import os
 
 from odradek.cli.replicas import mover, reassignment_throttles
-from odradek.cli.replicas.reassignments import ongoing
+from odradek.client.placement.replicas import ongoing
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsResponse

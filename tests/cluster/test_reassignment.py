@@ -15,7 +15,7 @@ from confluent_kafka import Producer
 
 from odradek.cli.main import odradek
 from odradek.cli.replicas.reassignment_files import to_json
-from odradek.cli.replicas.reassignments import ongoing
+from odradek.client.placement.replicas import ongoing
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from tests.support.cluster import CLOCK, Cluster

@@ -6,11 +6,12 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException, Producer
 
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnTopic
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.end_txn import EndTxnRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.support import wire
 from tests.support.cluster import CLOCK, WITHOUT_KAFKA4
 from tests.support.coordinators import TRANSACTION, coordinator_of

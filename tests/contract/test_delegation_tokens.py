@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from odradek.dev.polling import wait_until
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.client.mechanisms import client_mechanism
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_delegation_token import CreatableRenewers, CreateDelegationTokenRequest
@@ -22,6 +22,7 @@ from odradek.network.protocol.messages.expire_delegation_token import ExpireDele
 from odradek.network.protocol.messages.renew_delegation_token import RenewDelegationTokenRequest
 from odradek.network.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster
 from tests.support.sasl import USERS, logged_in, running_sasl_cluster, sasl_port
 from tests.support.zookeeper import zookeeper_client

@@ -7,7 +7,7 @@ import pytest
 from cryptography.hazmat.primitives.serialization import pkcs12
 
 from odradek.dev.children.child import free_ports
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.client.security import client_security
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
@@ -17,6 +17,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
 )
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.support import commands, wire
 from tests.support.certificates import PASSWORD, Authority, Identity, keytool, of_listener, server_settings
 from tests.support.cluster import CLOCK, HOST, ROOT, Cluster

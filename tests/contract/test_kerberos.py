@@ -17,7 +17,7 @@ from odradek.broker.security.sasl.peer_logins import PeerLogins
 from odradek.cli.main import odradek
 from odradek.dev.children.child import free_ports, is_listening
 from odradek.dev.polling import wait_until
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader, decode_response, encode_request
@@ -28,6 +28,7 @@ from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeReques
 from odradek.network.sasl.gssapi_exchange import GssapiClient
 from odradek.network.sasl.kerberos import Initiator, KerberosLogin
 from odradek.network.sasl.mechanism import ClientMechanism
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.reference import kafka
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster
 from tests.support.configs import BROKER

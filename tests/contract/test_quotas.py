@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_client_quotas import (
     AlterClientQuotasRequest,
@@ -21,6 +21,7 @@ from odradek.network.protocol.messages.alter_client_quotas import (
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.describe_client_quotas import ComponentData, DescribeClientQuotasRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.support import wire
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster, Kind
 from tests.support.polling import eventually

@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 
 from odradek.controller.zk.znodes.paths import sanitize
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
@@ -30,6 +29,7 @@ from odradek.network.protocol.messages.expire_delegation_token import ExpireDele
 from odradek.network.protocol.messages.renew_delegation_token import RenewDelegationTokenRequest
 from odradek.network.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.support import wire
 from tests.support.cluster import Broker, Cluster
 from tests.support.zookeeper import zookeeper_client

@@ -11,7 +11,8 @@ from pyspark.sql.pandas.types import from_arrow_schema
 
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
 from odradek.spark_jobs.connector.writing import effectively_once as once
-from odradek.spark_jobs.connector.writing.effectively_once import BATCH_ID, QUERY_ID, ReplayError
+from odradek.spark_jobs.connector.writing.effectively_once import BATCH_ID, QUERY_ID
+from odradek.spark_jobs.connector.writing.replays import ReplayError
 from odradek.spark_jobs.connector.writing.sink import OdradekWriter, write_batches
 from odradek.spark_jobs.schemas import _letter_options
 from odradek.spark_jobs.workers.scratch import scratch_file

@@ -5,7 +5,8 @@ import json
 import pytest
 
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
-from odradek.spark_jobs.connector.writing.effectively_once import BATCH_ID, ReplayError
+from odradek.spark_jobs.connector.writing.effectively_once import BATCH_ID
+from odradek.spark_jobs.connector.writing.replays import ReplayError
 from tests.contract.test_spark_aborts import assert_seen, drivers, query  # noqa: F401
 from tests.contract.test_spark_sink import Query
 

@@ -14,8 +14,8 @@ from confluent_kafka import Consumer, TopicPartition
 from odradek.client.transaction import Transaction, TransactionFencedError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.spark_jobs.connector.writing import effectively_once as once
-from odradek.spark_jobs.connector.writing.effectively_once import Place, Prepared, ReplayError
 from odradek.spark_jobs.connector.writing.markers import Marker, read_markers, write_down
+from odradek.spark_jobs.connector.writing.replays import Place, Prepared, ReplayError
 from odradek.spark_jobs.connector.writing.sink import Written, write_once
 from odradek.spark_jobs.options.write import WriteOptions
 from tests.support.cluster import CLOCK, Cluster

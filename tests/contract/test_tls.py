@@ -18,7 +18,7 @@ from confluent_kafka.admin import AdminClient
 from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection import Connection, ConnectionFailed, SocketWrapper
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
@@ -28,6 +28,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
 )
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.network.socket_wrappers import ConnectionFailed, SocketWrapper
 from odradek.network.tls.client import tls_wrapper
 from odradek.network.tls.settings import read_settings
 from tests.reference import kafka

@@ -18,7 +18,6 @@ from pathlib import Path
 
 import pytest
 
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader, encode_request
 from odradek.network.protocol.messages.create_acls import CreateAclsRequest
@@ -28,6 +27,7 @@ from odradek.network.protocol.messages.init_producer_id import InitProducerIdReq
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from odradek.network.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.contract.test_acls import create, creation, filter_of
 from tests.support import wire
 from tests.support.bystander import Seen, resident_mb, watching

@@ -9,11 +9,11 @@ from urllib.request import ProxyHandler, build_opener
 import pytest
 
 from odradek.dev.children.child import free_ports
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from odradek.network.protocol.messages.fetch import FetchPartition
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.protocol.messages.produce import PartitionProduceData
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.fuzz.crowd import Crowd, allow_descriptors
 from tests.support import polling, wire
 from tests.support.cluster import HOST, START_TIMEOUT_MS, Cluster

@@ -15,10 +15,10 @@ from odradek.log.cleaner.cleanable import cleanable_offsets, log_to_clean
 from odradek.log.cleaner.cleaning_pass import Cleaner
 from odradek.log.config import LogConfig
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.old_formats import encode_message, encode_wrapper
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.tools.dump import DumpOptions, dump_file, format_item
 from odradek.timer.clock import ManualClock
 from tests.reference.kafka import run_tool

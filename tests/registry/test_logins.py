@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.network.client.connection import AuthenticationFailed
+from odradek.network.socket_wrappers import AuthenticationFailed
 from odradek.registry import access
 from odradek.registry.errors import RestError
 from odradek.timer.clock import ManualClock

@@ -21,7 +21,8 @@ from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 from pyspark.sql import Observation
 
-from odradek.schemas.registry.client import PROTOBUF, HttpRegistry, Schema, UnknownSchemaError
+from odradek.schemas.errors import UnknownSchemaError
+from odradek.schemas.registry.client import PROTOBUF, HttpRegistry, Schema
 from odradek.spark_jobs.schemas import METRICS, from_schema_registry
 from odradek.spark_jobs.schemas.protobuf.decoder import _compile
 from tests.spark.apicurio import apicurio

@@ -23,7 +23,7 @@ from odradek.network.client.connection import Connection
 from odradek.network.client.security import client_security
 from odradek.network.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
 from odradek.spark_jobs.connector.writing.aborting import abort_write
-from odradek.spark_jobs.connector.writing.effectively_once import Place
+from odradek.spark_jobs.connector.writing.replays import Place
 from odradek.spark_jobs.connector.writing.sink import write_once
 from odradek.spark_jobs.options.write import WriteOptions
 from tests.spark import connector

@@ -1,7 +1,7 @@
 """A leader's appends to a log or a partition, made with a `Run` as the broker makes them."""
 
 from odradek.log.partition.leader_appends import Run, is_flush_due, write_run
-from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.records.append_types import AppendOrigin
 
 
 def append_run(log, batches, leader_epoch, origin=AppendOrigin.CLIENT, guards=(), transaction_versions=()):

@@ -2,13 +2,14 @@
 
 import copy
 
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages.produce import (
     PartitionProduceData,
     ProduceRequest,
     ProduceResponse,
     TopicProduceData,
 )
+from odradek.network.socket_wrappers import ConnectionFailed
 
 
 def lose_responses(monkeypatch, kind, is_lost):

@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from odradek.dev.polling import wait_until
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
@@ -22,6 +22,7 @@ from odradek.network.protocol.messages.create_delegation_token import CreateDele
 from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from odradek.network.protocol.messages.expire_delegation_token import ExpireDelegationTokenRequest
 from odradek.network.sasl.scram_credential import MECHANISMS, salted_password
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster
 from tests.support.guarded import Guarded, by_token, scram, seen_topics

@@ -10,9 +10,10 @@ from pathlib import Path
 import pytest
 
 from odradek.dev.children.child import free_ports
-from odradek.network.client.connection import Connection, SocketWrapper
+from odradek.network.client.connection import Connection
 from odradek.network.client.mechanisms import client_mechanism
 from odradek.network.sasl.login import log_in
+from odradek.network.socket_wrappers import SocketWrapper
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster, Kind
 
 PLAIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule"

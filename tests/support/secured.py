@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from odradek.broker.security.authorization import CLUSTER_NAME
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
@@ -20,6 +20,7 @@ from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.support import wire
 from tests.support.acl_matrix import CLOSED, GROUP, RESOURCES, TOPICS, TXN, Ask, callers, gist
 from tests.support.cluster import CLOCK, HOST, WITHOUT_KAFKA4, Broker, Cluster, Kind, running_cluster

@@ -17,7 +17,7 @@ from benchmarks.interference.aged.histories import PARTITIONS, probe
 from benchmarks.interference.aged.measure import alone, at_rest, beside, is_writable, until, used, write_each
 from benchmarks.interference.beside import Figures, connect
 from benchmarks.method.targets import BrokerTarget, resident_mb
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
+from odradek.controller.topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from odradek.log.files.names import CLEAN_SHUTDOWN_FILE
 from odradek.network.protocol.header import RequestHeader, encode_request_parts
 from odradek.network.protocol.message import Request

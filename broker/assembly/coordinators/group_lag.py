@@ -13,8 +13,9 @@ from odradek.broker.coordinators.groups.lag.share_groups import ShareLagMeasurem
 from odradek.broker.replication.partition import Partition
 from odradek.broker.requests.context import BrokerContext
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.connection import ConnectionFailed, RequestTimedOut
+from odradek.network.client.connection import RequestTimedOut
 from odradek.network.protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.clock import pause
 from odradek.timer.worker import Worker
 

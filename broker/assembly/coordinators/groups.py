@@ -15,8 +15,8 @@ from odradek.broker.coordinators.groups.coordinator import GroupCoordinator, Sur
 from odradek.broker.coordinators.groups.offsets.topic_ids import RegisteredTopic
 from odradek.broker.coordinators.groups.share.services import ShareServices
 from odradek.broker.coordinators.internal_topic import InternalTopic
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.context import BrokerContext
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.controller.zk.session import ZkError
 from odradek.controller.zk.znodes.payloads import PayloadError
 from odradek.controller.zk.znodes.topics import TopicZnodes

@@ -16,11 +16,11 @@ from odradek.broker.coordinators.share.outbox import MakeSenders, Transport
 from odradek.broker.coordinators.share.persister import ShareKey
 from odradek.broker.coordinators.share.routing_persister import RoutingPersister
 from odradek.broker.coordinators.transactions.broker_workers import BrokerWorkers
-from odradek.broker.internal_topic_names import SHARE_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.share_partitions.dead_letters.topics import DeadLetterTopics
 from odradek.broker.share_partitions.dead_letters.writer import DeadLetterWriter
-from odradek.log.records.validation.appends import AppendOrigin
+from odradek.controller.topic_names import SHARE_TOPIC
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest

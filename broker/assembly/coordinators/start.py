@@ -14,8 +14,8 @@ from odradek.broker.assembly.coordinators.share_state import ShareState
 from odradek.broker.assembly.coordinators.transactions import Transactions
 from odradek.broker.assembly.stopping import Started
 from odradek.broker.cluster.missed_deletions import MissedDeletions
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
 from odradek.broker.requests.context import BrokerContext, Coordinators, Shares
+from odradek.controller.topic_names import INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
 from odradek.controller.zk.session import ZkError
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.access import ControllerMovedError

@@ -12,16 +12,17 @@ from odradek.broker.coordinators.transactions.markers import MarkerManager
 from odradek.broker.coordinators.transactions.partition_adder import PartitionAdder
 from odradek.broker.coordinators.transactions.state_manager import TransactionStateManager
 from odradek.broker.coordinators.transactions.verifier import TransactionVerifier, UnsupportedByPeerError
-from odradek.broker.internal_topic_names import TRANSACTION_TOPIC
 from odradek.broker.requests.context import BrokerContext
+from odradek.controller.topic_names import TRANSACTION_TOPIC
 from odradek.controller.zk.session import ZkError
 from odradek.controller.zk.znodes.payloads import PayloadError
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.client.peer_connection import Openings, PeerConnection
 from odradek.network.protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.write_txn_markers import WriteTxnMarkersRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.scheduler import Scheduler
 
 VERIFY_VERSION = 4

@@ -8,8 +8,8 @@ from odradek.broker.config.dynamic.view import Source
 from odradek.broker.console.words import told
 from odradek.client.admin.configs import describe_configs
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
 from odradek.network.protocol.errors import ApiError
+from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed
 
 SOURCES = {
     Source.TOPIC: "topic",

@@ -19,7 +19,6 @@ from odradek.client.groups.view import SHARE, views_at
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
-from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
@@ -28,6 +27,7 @@ from odradek.network.protocol.messages.offset_fetch import (
     OffsetFetchRequestGroup,
     OffsetFetchRequestTopics,
 )
+from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed
 
 MAX_GROUPS = 2_000
 """Of each coordinator; the rest are counted as left out."""

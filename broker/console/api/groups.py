@@ -11,7 +11,7 @@ from typing import Any
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.transactions import lasting
 from odradek.broker.console.question import Question
-from odradek.broker.console.reading import EARLIEST, LATEST, ask_each, offsets
+from odradek.broker.console.reading import ask_each, offsets
 from odradek.client.errors import CommandError
 from odradek.client.groups.bookkeeping import is_bookkeeping
 from odradek.client.groups.lag import partitions_of, topics_read, unread
@@ -19,13 +19,14 @@ from odradek.client.groups.offsets import committed_offsets
 from odradek.client.groups.share_offsets import GroupProgress, Progress, progress_of, total_lag
 from odradek.client.groups.view import GroupView, view
 from odradek.client.java_hash import absolute, string_hash
+from odradek.client.offsets import EARLIEST, LATEST
 from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
 from odradek.network.client.group_offsets import fetch_offsets
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
+from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed
 
 LAGS_AT_ONCE = 40
 _ASSIGNED_AT_MOST = 2_000

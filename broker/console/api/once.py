@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.question import Question, outcome_unknown
 from odradek.broker.console.words import told
-from odradek.network.client.connection import AuthenticationFailed
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.socket_wrappers import AuthenticationFailed
 
 if TYPE_CHECKING:
     from odradek.broker.console.room import Reader

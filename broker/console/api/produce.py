@@ -18,9 +18,9 @@ from odradek.client.java_hash import partition_of_key
 from odradek.client.outgoing import Batch
 from odradek.client.producer import ProduceError, Producer, ProducerSettings
 from odradek.log.records.compression.codecs import Codec
-from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

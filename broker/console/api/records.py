@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.topics import visible_topic
 from odradek.broker.console.question import Question, refused
-from odradek.broker.console.reading import EARLIEST, LATEST, offsets
+from odradek.broker.console.reading import offsets
 from odradek.broker.console.records.avro import AvroError, AvroSchema
 from odradek.broker.console.records.batch_records import Entry, Unreadable
 from odradek.broker.console.records.budget import Budget, give_way
@@ -22,6 +22,7 @@ from odradek.broker.console.records.responses import responses
 from odradek.broker.console.records.scan import Cursor, NotSearchable, Scan
 from odradek.broker.console.records.values import AUTO, AVRO, FORMATS, Decoder
 from odradek.broker.console.schemas.config import URL
+from odradek.client.offsets import EARLIEST, LATEST
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.uuids import ZERO_UUID

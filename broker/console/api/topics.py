@@ -10,10 +10,11 @@ from odradek.broker.console.access import Problem
 from odradek.broker.console.api.configs import configs
 from odradek.broker.console.api.transactions import lasting
 from odradek.broker.console.question import Question, cluster_refused
-from odradek.broker.console.reading import EARLIEST, LATEST, log_dirs, offsets, replica_sizes
+from odradek.broker.console.reading import log_dirs, offsets, replica_sizes
 from odradek.client.admin.damage import damage_lines, damaged
 from odradek.client.admin.election_waits import summary, waits
 from odradek.client.admin.tier_sizes import tier_sizes
+from odradek.client.offsets import EARLIEST, LATEST
 from odradek.controller.topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient

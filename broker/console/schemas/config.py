@@ -7,7 +7,8 @@ from urllib.parse import urlsplit
 
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.console.schemas.worker import SchemaWorker
-from odradek.schemas.registry.client import RegistryError, open_registry
+from odradek.schemas.errors import RegistryError
+from odradek.schemas.registry.client import open_registry
 
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig

@@ -13,13 +13,17 @@ import struct
 from enum import IntEnum
 from typing import BinaryIO, NamedTuple
 
-from odradek.platform.limited_process import MEMORY_BYTES as MEMORY_BYTES
-from odradek.platform.limited_process import OUT_OF_MEMORY as OUT_OF_MEMORY
-from odradek.platform.limited_process import REQUEST as REQUEST
-from odradek.platform.limited_process import read_request, respond, run_limited, set_alarm
-from odradek.schemas.depth import MAX_DEPTH, TOO_DEEP, measure
+from odradek.network.inputs.limits import measure
+from odradek.platform.limited_process import (
+    read_request,
+    respond,
+    run_limited,
+    set_alarm,
+)
+from odradek.schemas.depth import MAX_DEPTH, TOO_DEEP
+from odradek.schemas.errors import RegistryError, SchemaError
 from odradek.schemas.registry.client import HttpRegistry, open_registry
-from odradek.schemas.values import RegistryError, SchemaError, ValueDecoder
+from odradek.schemas.values import ValueDecoder
 
 MAX_RESULT_BYTES = 1 << 20
 MAX_RESULT_VALUES = 100_000

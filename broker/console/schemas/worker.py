@@ -15,9 +15,6 @@ from typing import Any
 from odradek.broker.console.schemas.process import (
     MAX_CATALOG_BYTES,
     MAX_RESULT_BYTES,
-    MEMORY_BYTES,
-    OUT_OF_MEMORY,
-    REQUEST,
     RESPONSE,
     START_MS,
     Outcome,
@@ -25,6 +22,7 @@ from odradek.broker.console.schemas.process import (
 )
 from odradek.platform import IS_WINDOWS, left_out
 from odradek.platform.helper_process import reap, start_helper
+from odradek.platform.limited_process import MEMORY_BYTES, OUT_OF_MEMORY, REQUEST
 from odradek.schemas.framing import NOT_FRAMED
 from odradek.schemas.identity import head, split
 from odradek.schemas.values import Decoded

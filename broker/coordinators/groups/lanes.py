@@ -6,7 +6,7 @@ import threading
 from collections import deque
 from functools import partial
 
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.timer.executor import Work
 from odradek.timer.scheduler import Scheduler
 

@@ -14,7 +14,8 @@ from odradek.broker.coordinators.groups.config import GroupConfig
 from odradek.broker.coordinators.groups.group import G, Group, GroupBase
 from odradek.broker.coordinators.groups.records.writer import GroupWriter
 from odradek.broker.coordinators.ownership import Ownership
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, partition_for
+from odradek.broker.internal_topic_names import partition_for
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import NULL_METRICS, Metrics

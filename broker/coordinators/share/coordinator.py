@@ -19,7 +19,7 @@ from odradek.broker.coordinators.share.keys import state_partition
 from odradek.broker.coordinators.share.log import StateLog
 from odradek.broker.coordinators.share.persister import Done, ShareKey, StateChange, StateSummary, StoredState
 from odradek.broker.coordinators.share.shard import Shard
-from odradek.broker.internal_topic_names import SHARE_TOPIC
+from odradek.controller.topic_names import SHARE_TOPIC
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import NULL_METRICS, Metrics

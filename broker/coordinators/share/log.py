@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Protocol
 
 from odradek.broker.coordinators.coordinator_log import ALL_REPLICAS, Batch
 from odradek.broker.coordinators.internal_topic import read_batches
-from odradek.broker.internal_topic_names import SHARE_TOPIC
 from odradek.broker.replication.leader import partition_reads
 from odradek.broker.replication.results import PartitionAppendResult
+from odradek.controller.topic_names import SHARE_TOPIC
 from odradek.log.partition.leader_appends import Run
-from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 

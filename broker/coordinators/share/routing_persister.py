@@ -24,7 +24,7 @@ from odradek.broker.coordinators.share.persister import (
     StateSummary,
     StoredState,
 )
-from odradek.broker.internal_topic_names import SHARE_TOPIC
+from odradek.controller.topic_names import SHARE_TOPIC
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
 from odradek.timer.news import Lasting, News

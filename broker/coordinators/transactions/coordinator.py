@@ -28,7 +28,7 @@ from odradek.broker.coordinators.transactions.state import (
     is_epoch_exhausted,
 )
 from odradek.broker.coordinators.transactions.state_manager import TransactionStateManager
-from odradek.broker.internal_topic_names import TRANSACTION_TOPIC
+from odradek.controller.topic_names import TRANSACTION_TOPIC
 from odradek.log.producers.entry import TRANSACTION_VERSION_2
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode

@@ -25,7 +25,8 @@ from odradek.broker.coordinators.transactions.state import (
     TransactionState,
     Transition,
 )
-from odradek.broker.internal_topic_names import TRANSACTION_TOPIC, partition_for
+from odradek.broker.internal_topic_names import partition_for
+from odradek.controller.topic_names import TRANSACTION_TOPIC
 from odradek.log.config import MAX_INT64
 from odradek.log.producers.entry import TRANSACTION_VERSION_2
 from odradek.log.records.batch import HEADER_SIZE

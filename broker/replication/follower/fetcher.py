@@ -29,10 +29,7 @@ from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.rebuilds import Finish, Rebuilds
 from odradek.broker.replication.follower.room import Room
 from odradek.broker.replication.follower.syncs import sync_together
-from odradek.broker.replication.follower.truncation.alignment import EARLIEST as EARLIEST
-from odradek.broker.replication.follower.truncation.alignment import LATEST as LATEST
 from odradek.broker.replication.follower.truncation.alignment import Alignment, Diverged
-from odradek.broker.replication.follower.truncation.alignment import T as T
 from odradek.broker.replication.follower.truncation.copies import Copies, ReadBatches
 from odradek.broker.replication.follower.truncation.cuts import is_questionable
 from odradek.broker.replication.follower.truncation.decision import Truncation

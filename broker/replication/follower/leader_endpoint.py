@@ -13,7 +13,7 @@ from odradek.broker.config.keys.versions import MetadataVersion
 from odradek.broker.replication.follower.session import FetchSessionClient
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.connection import CorrelationIds, Session, SocketWrapper
+from odradek.network.client.connection import CorrelationIds
 from odradek.network.client.peer_connection import Openings, PeerConnection
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -29,6 +29,7 @@ from odradek.network.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderTopic,
 )
 from odradek.network.protocol.replica_tags import DiskNotice, Duties, carried, tags_of
+from odradek.network.socket_wrappers import Session, SocketWrapper
 from odradek.platform.sockets import limit_silence
 from odradek.timer.clock import Clock
 

@@ -10,12 +10,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication.availability import Availability, has_room
 from odradek.broker.replication.follower.fetch_states import PartitionFetchState
 from odradek.broker.replication.follower.followed import Followed
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.repair.peers import NO_ANSWER
+from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.directory.space import Claim
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition

@@ -25,7 +25,6 @@ from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication.availability import has_room, is_free
 from odradek.broker.replication.health.reports import Reporter
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
@@ -34,13 +33,14 @@ from odradek.broker.replication.leader_appender import DiskFullError, LeaderAppe
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.controller.elections.quorum import spare
+from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.directory.space import Claim
 from odradek.log.partition.leader_appends import Run, is_stored
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.traits import REFUSED
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.replica_tags import DiskNotice, Duties, Duty, FullReplica, Handover

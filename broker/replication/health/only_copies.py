@@ -9,9 +9,9 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable, Sequence
 
-from odradek.broker.internal_topic_names import TRANSACTION_TOPIC
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.replica.state import OnlyCopy
+from odradek.controller.topic_names import TRANSACTION_TOPIC
 from odradek.log.config import LogConfig
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState

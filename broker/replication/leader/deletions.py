@@ -8,11 +8,11 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication.leader import partition_reads
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.results import DeleteRecordsResult
+from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.directory.log_dir import SYNCERS
 from odradek.log.errors import StorageError
 from odradek.log.topic_partition import TopicPartition

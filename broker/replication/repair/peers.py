@@ -13,7 +13,7 @@ from odradek.broker.replication.results import DEBUGGING_REPLICA_ID, FUTURE_REPL
 from odradek.log.errors import CorruptRecordError
 from odradek.log.records.batch import Buffer, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch, iter_entries
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.network.protocol.messages.offset_for_leader_epoch import (
@@ -23,6 +23,7 @@ from odradek.network.protocol.messages.offset_for_leader_epoch import (
 )
 from odradek.network.protocol.replica_tags import MARK, LogSummary, carried
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.clock import Clock
 
 NO_ANSWER = (OSError, ApiError, ProtocolError)

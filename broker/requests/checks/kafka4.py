@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from typing import Any, NoReturn
 
-from odradek.broker.cluster.features import NEEDS_KAFKA4
+from odradek.broker.config.kafka4 import NEEDS_KAFKA4
 from odradek.broker.requests.registry import Call
 from odradek.network.protocol.errors import ApiError, ErrorCode
 

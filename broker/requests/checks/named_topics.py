@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.requests.context import BrokerContext
+from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrRequest
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataRequest
 from odradek.network.protocol.uuids import ZERO_UUID

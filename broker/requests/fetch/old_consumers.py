@@ -14,8 +14,8 @@ from odradek.log.errors import LogError
 from odradek.log.files.file_range import LogFileRange, MemoryRange
 from odradek.log.files.read_errors import read_at
 from odradek.log.partition.down_conversion import Convert, is_too_new
+from odradek.log.records.append_types import Conversion
 from odradek.log.records.batch import MAGIC_OFFSET
-from odradek.log.records.validation.appends import Conversion
 from odradek.network.protocol.errors import ErrorCode, error_of
 from odradek.network.protocol.messages.fetch import PartitionData
 

@@ -9,8 +9,6 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.failures import fail_request
 from odradek.broker.requests.fetch.admission import serve
 from odradek.broker.requests.fetch.old_consumers import FIRST_VERSION_OF_MAGIC_2
-from odradek.broker.requests.fetch.responses import MAX_COPIES_BYTES as MAX_COPIES_BYTES
-from odradek.broker.requests.fetch.wire import MAX_COPIED_BYTES as MAX_COPIED_BYTES
 from odradek.broker.requests.fetch.wire import Asked, Parsed, of_message, parse, session_position
 from odradek.broker.requests.fetch_session_cache import FINAL_EPOCH
 from odradek.network.protocol.api import API, ApiKey

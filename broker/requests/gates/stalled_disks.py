@@ -16,13 +16,13 @@ import threading
 from collections.abc import Iterable
 from typing import Any, Final, NamedTuple
 
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.replication.become_leader_or_follower import leader_and_isr_states, stop_replica_states
 from odradek.broker.requests.checks.groups import is_group_busy
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.failures import fail_call
 from odradek.broker.requests.gates.used_partitions import Named, has_many, of_transaction, of_writing_group, produced
 from odradek.broker.requests.registry import Call
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.directory.admission import GO, WAIT, Use
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey

@@ -6,11 +6,11 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.coordinators.ownership import Ownership
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.hold_purgatory import Causes
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 

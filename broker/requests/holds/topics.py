@@ -13,10 +13,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.admin.topics import Charge, free
 from odradek.broker.cluster.metadata_cache import MetadataCache, MetadataSnapshot
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.requests.hold_purgatory import memo_of
 from odradek.broker.requests.registry import Call
-from odradek.controller.topic_names import topic_name_fault
+from odradek.controller.topic_names import INTERNAL_TOPICS, topic_name_fault
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode

@@ -16,10 +16,10 @@ from collections.abc import Callable, Hashable
 from typing import Any, Final, TypeVar
 
 from odradek.broker.coordinators.transactions.coordinator import InitResult
-from odradek.broker.internal_topic_names import TRANSACTION_TOPIC
 from odradek.broker.requests.hold_purgatory import Causes, Round, memo_of
 from odradek.broker.requests.holds.coordinators import load_of
 from odradek.broker.requests.registry import Call
+from odradek.controller.topic_names import TRANSACTION_TOPIC
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 

@@ -11,7 +11,7 @@ from functools import partial
 from operator import itemgetter
 from typing import Final, NamedTuple
 
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, partition_for
+from odradek.broker.internal_topic_names import partition_for
 from odradek.broker.requests.checks.groups import is_busy
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.failures import fail_request
@@ -23,6 +23,7 @@ from odradek.broker.requests.quota_call import QuotaCall, is_limited
 from odradek.broker.requests.read_ahead import Terms, has_more
 from odradek.broker.requests.registry import Call
 from odradek.broker.requests.turns import by_directory, note_waiting, share_time
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.network.server.requests.request import Request
 

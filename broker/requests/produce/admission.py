@@ -16,12 +16,11 @@ from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.partition.leader_appends import Run
 from odradek.log.producers.entry import VerificationGuard
-from odradek.log.records.append_types import CheckedBatch, refused
+from odradek.log.records.append_types import AppendOrigin, CheckedBatch, refused
 from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, LOG_OVERHEAD
 from odradek.log.records.budget import Budget, TooCostlyError
 from odradek.log.records.scan.summary import scan
 from odradek.log.records.traits import EVERYTHING, FIRST_CODEC, MISFRAMED, REBUILT, TRANSACTIONAL
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.records.validation.batch_checks import HEADER_FAULTS, apply_rules, check_batch
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.server.requests.request import Request

@@ -24,7 +24,7 @@ from odradek.broker.requests.produce.routes import Route
 from odradek.broker.requests.produce.waiting import begin_wait
 from odradek.broker.security.authorization import ResourceType
 from odradek.log.partition.leader_appends import Run
-from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.records.append_types import AppendOrigin
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 _CLIENT: Final = AppendOrigin.CLIENT

@@ -22,7 +22,7 @@ from odradek.network.sasl.login import login_wrapper
 
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
-    from odradek.network.client.connection import Secured, SocketWrapper
+    from odradek.network.socket_wrappers import Secured, SocketWrapper
     from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.security.sasl.peer_logins")

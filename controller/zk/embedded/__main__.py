@@ -15,7 +15,8 @@ from odradek.controller.zk.embedded.java.migration import import_if_needed
 from odradek.controller.zk.embedded.server import Server
 from odradek.controller.zk.embedded.state.machine import Limits, Machine
 from odradek.controller.zk.embedded.state.sessions import Sessions, first_session_id
-from odradek.controller.zk.embedded.storage.store import LOG_BYTES, FileStore, StoreError
+from odradek.controller.zk.embedded.storage.frames import StoreError
+from odradek.controller.zk.embedded.storage.store import LOG_BYTES, FileStore
 from odradek.platform import deny_others
 from odradek.platform.processes import on_stop_signal
 from odradek.platform.sockets import run_loop

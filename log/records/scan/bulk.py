@@ -40,10 +40,7 @@ from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT, d
 from odradek.log.records.compression.readers import LZ4_BLOCK
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.scan import python_bulk
-from odradek.log.records.scan.python_bulk import HEADERS as HEADERS
-from odradek.log.records.scan.python_bulk import KEYS as KEYS
 from odradek.log.records.scan.python_bulk import NO_KEY, NO_VALUE, ROW, SCAN_BYTES, Columns
-from odradek.log.records.scan.python_bulk import VALUES as VALUES
 from odradek.log.records.scan.summary import IS_NATIVE
 from odradek.log.records.stored_checks import verified
 

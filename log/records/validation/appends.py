@@ -10,11 +10,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from odradek.log.config import LogConfig
-from odradek.log.records.append_types import AppendOrigin as AppendOrigin
-from odradek.log.records.append_types import Conversion as Conversion
-from odradek.log.records.append_types import Rebuilt
-from odradek.log.records.append_types import UpConverted as UpConverted
-from odradek.log.records.append_types import ValidatedRecords as ValidatedRecords
+from odradek.log.records.append_types import AppendOrigin, Rebuilt, UpConverted, ValidatedRecords
 from odradek.log.records.batch import (
     ATTRIBUTES_OFFSET,
     HEADER,
@@ -29,7 +25,6 @@ from odradek.log.records.compression.codecs import DECOMPRESSION_LIMIT, codec_fo
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.traits import NEEDS_APPEND_TIME
 from odradek.log.records.validation.batch_checks import check_batch
-from odradek.log.records.validation.record_checks import check_record as check_record
 
 _HEADER: Final = HEADER.unpack_from
 _NO_HEADER: Final = (0,) * 13

@@ -25,7 +25,6 @@ from odradek.client.errors import CommandError
 from odradek.client.groups.bookkeeping import is_bookkeeping
 from odradek.client.groups.lag import partitions_of, topics_read, unread
 from odradek.client.groups.offsets import (
-    EARLIEST,
     Target,
     as_partitions,
     commit_offsets,
@@ -37,6 +36,7 @@ from odradek.client.groups.offsets import (
 )
 from odradek.client.groups.share_offsets import set_start_offsets
 from odradek.client.groups.view import SHARE, GroupView, view
+from odradek.client.offsets import EARLIEST
 from odradek.client.refusals import check_code
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient

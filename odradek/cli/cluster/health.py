@@ -15,24 +15,24 @@ from enum import IntEnum
 from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.broker.config.dynamic.view import Source
 from odradek.cli.replicas.log_dirs import directories_of, held_back_on
-from odradek.cli.replicas.reassignments import Ongoing, ongoing
 from odradek.client.admin.configs import describe_configs
 from odradek.client.admin.damage import Damaged, damage_lines, damaged, unchecked
 from odradek.client.admin.election_waits import summary, waits
 from odradek.client.errors import CommandError
 from odradek.client.offsets import DEBUGGING_REPLICA, LATEST, ask_broker
 from odradek.client.placement.machines import Machines, ask_machines
+from odradek.client.placement.replicas import Ongoing, ongoing
 from odradek.controller.elections.quorum import default_min_isr, machines_of, spare
 from odradek.log.config import BY_MACHINES
 from odradek.log.segments.salvage import committed_in
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.protocol.replica_tags import MARK, History, OutsideReplica
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.plurals import counted
 
 _TIMEOUT_MS = 5_000

@@ -19,9 +19,9 @@ from odradek.cli.terminal.output import output_option, prefer, warn
 from odradek.client.cures import CURES, describe, unreachable
 from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection import SocketWrapper
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
+from odradek.network.socket_wrappers import SocketWrapper
 from odradek.timer.clock import SystemClock
 
 F = TypeVar("F", bound=Callable[..., Any])

@@ -18,11 +18,11 @@ from odradek.cli.terminal.option_types import MAX_TIMEOUT_MS, Milliseconds
 from odradek.cli.terminal.output import warn
 from odradek.client.errors import CommandError
 from odradek.log.files.properties_text import parse_properties
-from odradek.network.client.connection import SocketWrapper
 from odradek.network.client.librdkafka_keys import overlay, parse_client_file, with_java_keys
 from odradek.network.client.security import client_security
 from odradek.network.config_providers import is_provider_key, resolve
 from odradek.network.inputs.text_files import read_text
+from odradek.network.socket_wrappers import SocketWrapper
 from odradek.timer.clock import SystemClock
 
 OPTIONS_OF_TOOL = "odradek.options-of-tool"

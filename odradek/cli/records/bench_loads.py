@@ -14,7 +14,7 @@ from odradek.cli.terminal.output import warn
 from odradek.client.batches import fetched
 from odradek.client.errors import CommandError
 from odradek.client.fetcher import Fetcher, FetchError, FetchSettings
-from odradek.client.groups.offsets import EARLIEST, LATEST
+from odradek.client.offsets import EARLIEST, LATEST
 from odradek.client.outgoing import Batch
 from odradek.client.producer import ProduceError, Producer, ProducerSettings
 from odradek.log.records.compression.codecs import codec_named

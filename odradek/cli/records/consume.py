@@ -27,7 +27,7 @@ from odradek.cli.terminal.option_types import Milliseconds, Offset
 from odradek.cli.terminal.output import is_for_people, item_format, note, prefer, warn
 from odradek.cli.terminal.signals import Interrupts
 from odradek.client.errors import CommandError
-from odradek.client.groups.offsets import EARLIEST, LATEST
+from odradek.client.offsets import EARLIEST, LATEST
 from odradek.client.times import timestamp_ms
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted

@@ -12,7 +12,8 @@ from odradek.cli.replicas.reassignments import current_replicas
 from odradek.cli.terminal.output import note, rows
 from odradek.client.cures import describe, out_of_range
 from odradek.client.errors import CommandError
-from odradek.client.groups.offsets import EARLIEST, LATEST, list_offsets
+from odradek.client.groups.offsets import list_offsets
+from odradek.client.offsets import EARLIEST, LATEST
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode

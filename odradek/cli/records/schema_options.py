@@ -16,9 +16,14 @@ from click.core import ParameterSource
 
 from odradek.cli.records.produce_input import BadLine, Encode
 from odradek.cli.records.undecodable import Undecodable
-from odradek.cli.schemas.registry_options import PASSWORD_VARIABLE as PASSWORD_VARIABLE
-from odradek.cli.schemas.registry_options import REGISTRY_VARIABLE as REGISTRY_VARIABLE
-from odradek.cli.schemas.registry_options import admin_of, chosen_registry, given, kept_option, registry_options
+from odradek.cli.schemas.registry_options import (
+    REGISTRY_VARIABLE,
+    admin_of,
+    chosen_registry,
+    given,
+    kept_option,
+    registry_options,
+)
 from odradek.client.errors import CommandError
 
 if TYPE_CHECKING:
@@ -73,8 +78,8 @@ def decoders() -> tuple[Decode | None, Decode | None]:
     if wanted is None:
         _refuse_unused("--schema-registry or --decode")
         return None, None
-    from odradek.schemas.errors import MissingPackageError, RegistryError
-    from odradek.schemas.values import SchemaError, ValueDecoder
+    from odradek.schemas.errors import MissingPackageError, RegistryError, SchemaError
+    from odradek.schemas.values import ValueDecoder
 
     decoder = ValueDecoder(chosen_registry("--decode"))
 
@@ -139,8 +144,9 @@ def _schema_file(part: str) -> dict[str, Any] | None:
 
 def _encoder(registry: Registry, topic: str, part: str, option: str, content: dict[str, Any] | None) -> Encode:
     from odradek.cli.schemas.files import with_references
+    from odradek.schemas.errors import RecordError, SchemaError
     from odradek.schemas.registry.subjects import qualified
-    from odradek.schemas.values import RecordError, SchemaError, ValueEncoder, subject_and_version
+    from odradek.schemas.values import ValueEncoder, subject_and_version
 
     named = given(f"{part}_schema") or "topic"
     subject, version = subject_and_version(named)

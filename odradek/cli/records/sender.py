@@ -15,7 +15,6 @@ import click
 from odradek.cli.records.produce_input import Headers
 from odradek.client.admin.topics import partition_count
 from odradek.client.errors import CommandError
-from odradek.client.java_hash import murmur2 as murmur2
 from odradek.client.java_hash import partition_of_key
 from odradek.client.outgoing import Batch, packed
 from odradek.client.producer import Producer, ProducerSettings

@@ -18,7 +18,8 @@ from odradek.cli.terminal.output import warn
 from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, alter_configs, describe_configs
 from odradek.client.admin.topics import create_topic
 from odradek.client.errors import CommandError
-from odradek.client.groups.offsets import EARLIEST, LATEST, list_offsets
+from odradek.client.groups.offsets import list_offsets
+from odradek.client.offsets import EARLIEST, LATEST
 from odradek.client.refusals import check_code
 from odradek.log.remote.manifest_format import load
 from odradek.log.remote.store.interface import Store, StoreError

@@ -9,14 +9,13 @@ from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.replicas.mover import Mover
 from odradek.cli.replicas.reassign import ignore_space_option, throttle_option, warn_of_space
 from odradek.cli.replicas.reassignment_files import names, to_json
-from odradek.cli.replicas.reassignments import Replicas
 from odradek.cli.replicas.sizes import Sizes, all_sizes, largest_sizes
 from odradek.cli.terminal.output import is_for_people, rows, say, warn
 from odradek.client.errors import CommandError
 from odradek.client.placement.balance import Broker, Placement, Plan, PlanError, drain_plan, make_plan
 from odradek.client.placement.fitted_plan import targets_of, with_room
 from odradek.client.placement.machines import ask_machines, brokers_for_plan, machine_of, named
-from odradek.client.placement.replicas import Placements
+from odradek.client.placement.replicas import Placements, Replicas
 from odradek.client.placement.replicas import placements as read_placements
 from odradek.client.placement.space import read_space
 from odradek.client.refusals import check_code

@@ -15,7 +15,6 @@ from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import (
     DescribableLogDirTopic,
@@ -23,6 +22,7 @@ from odradek.network.protocol.messages.describe_log_dirs import (
     DescribeLogDirsResult,
 )
 from odradek.network.protocol.replica_tags import MARK, HeldBack, carried
+from odradek.network.socket_wrappers import ConnectionFailed
 
 TIMEOUT_MS = 10_000
 

@@ -7,9 +7,10 @@ from contextlib import suppress
 from odradek.cli.replicas import directories
 from odradek.cli.replicas import reassignment_throttles as throttles
 from odradek.cli.replicas.reassign import start, watch
-from odradek.cli.replicas.reassignments import Ongoing, Replicas, ongoing, replicas_of, submit
+from odradek.cli.replicas.reassignments import submit
 from odradek.cli.terminal.output import note, warn
 from odradek.client.errors import CommandError
+from odradek.client.placement.replicas import Ongoing, Replicas, ongoing, replicas_of
 from odradek.client.placement.space import Copies, FileSystem, Space, copies_of, endangered, read_space, shortage
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient

@@ -15,16 +15,7 @@ from odradek.cli.connection.presence import check_targets, no_brokers
 from odradek.cli.replicas import directories
 from odradek.cli.replicas import reassignment_throttles as throttles
 from odradek.cli.replicas.reassignment_files import Reassignment, names, read_reassignment, read_topics, to_json
-from odradek.cli.replicas.reassignments import (
-    Ongoing,
-    Replicas,
-    Watch,
-    current_replicas,
-    ongoing,
-    settled_replicas,
-    submit,
-    wait_until_done,
-)
+from odradek.cli.replicas.reassignments import Watch, current_replicas, settled_replicas, submit, wait_until_done
 from odradek.cli.replicas.sizes import largest_sizes
 from odradek.cli.terminal.output import FORMS, line, note, say, warn
 from odradek.cli.terminal.progress import ByteProgress
@@ -32,8 +23,8 @@ from odradek.client.errors import CommandError
 from odradek.client.placement.balance import Placement, PlanError
 from odradek.client.placement.fitted_plan import fitted_plan, targets_of
 from odradek.client.placement.machines import ask_machines, brokers_for_plan
+from odradek.client.placement.replicas import Ongoing, Replicas, ongoing, visible_placements
 from odradek.client.placement.replicas import placements as read_placements
-from odradek.client.placement.replicas import visible_placements
 from odradek.client.placement.space import copies_of, read_space, shortage
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition

@@ -8,23 +8,18 @@ from odradek.cli.replicas.reassignment_files import by_topic, names
 from odradek.cli.replicas.sizes import Sizes, sizes_on
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
-from odradek.client.placement.replicas import SETTLE_MS
-from odradek.client.placement.replicas import TIMEOUT_MS as TIMEOUT_MS
-from odradek.client.placement.replicas import Ongoing as Ongoing
-from odradek.client.placement.replicas import Replicas as Replicas
-from odradek.client.placement.replicas import ongoing as ongoing
-from odradek.client.placement.replicas import replicas_of as replicas_of
+from odradek.client.placement.replicas import SETTLE_MS, TIMEOUT_MS, Replicas, ongoing, replicas_of
 from odradek.client.refusals import check_code
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,
     ReassignableTopic,
 )
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.clock import Clock
 from odradek.timer.plurals import counted
 

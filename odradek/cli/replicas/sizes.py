@@ -10,9 +10,9 @@ import click
 from odradek.cli.replicas.reassignment_files import by_topic
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 
 _TIMEOUT_MS = 5_000
 

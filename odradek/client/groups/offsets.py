@@ -10,9 +10,7 @@ from typing import Any
 from odradek.client.admin.topics import NOT_YET
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
-from odradek.client.offsets import EARLIEST as EARLIEST
-from odradek.client.offsets import LATEST as LATEST
-from odradek.client.offsets import find_offsets
+from odradek.client.offsets import EARLIEST, LATEST, find_offsets
 from odradek.client.routing import Failure, is_retriable
 from odradek.client.times import duration_ms, parse_datetime
 from odradek.log.topic_partition import TopicPartition

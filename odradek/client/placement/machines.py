@@ -9,13 +9,14 @@ from dataclasses import dataclass, field
 from odradek.client.errors import CommandError
 from odradek.client.placement.balance import Broker
 from odradek.client.refusals import check_code
-from odradek.network.client.cluster_client import ClusterClient, UnsupportedVersion
+from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
-from odradek.network.client.connection import ConnectionFailed
+from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.machine_tags import Machine, WhichMachine
 from odradek.network.protocol.messages.describe_cluster import DescribeClusterRequest
 from odradek.network.protocol.replica_tags import MARK, carried, tags_of
+from odradek.network.socket_wrappers import ConnectionFailed
 
 _TIMEOUT_MS = 5_000
 

@@ -13,14 +13,15 @@ from dataclasses import dataclass, field
 
 from odradek.client.placement.replicas import Ongoing, Replicas, ongoing
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.cluster_client import ClusterClient, UnsupportedVersion
-from odradek.network.client.connection import ConnectionFailed
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.describe_log_dirs import (
     DescribableLogDirTopic,
     DescribeLogDirsRequest,
     DescribeLogDirsResult,
 )
+from odradek.network.socket_wrappers import ConnectionFailed
 
 WARNING_PERCENT = 85
 """The health check and the plans warn about a disk that is this full."""

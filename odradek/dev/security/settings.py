@@ -21,7 +21,7 @@ from odradek.network.client.security import client_security
 from odradek.network.sasl.nonces import new_nonce
 
 if TYPE_CHECKING:
-    from odradek.network.client.connection import SocketWrapper
+    from odradek.network.socket_wrappers import SocketWrapper
     from odradek.timer.clock import Clock
 
 BROKER = "broker"

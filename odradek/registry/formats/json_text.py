@@ -9,8 +9,8 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
 
+from odradek.network.inputs.limits import measure
 from odradek.registry.formats.values import MAX_NESTING, TOO_DEEP, InvalidSchemaError
-from odradek.schemas.depth import measure
 
 _ESCAPE = re.compile(r"\\(?:u(....)|.)")
 _SURROGATE = re.compile("[\ud800-\udfff]")

@@ -7,7 +7,8 @@ import re
 from typing import Any
 
 from odradek.network.inputs.json_text import as_written, exact_json, parse_json
-from odradek.schemas.depth import MAX_DEPTH, TOO_DEEP, measure
+from odradek.network.inputs.limits import measure
+from odradek.schemas.depth import MAX_DEPTH, TOO_DEEP
 from odradek.schemas.errors import RecordError
 from odradek.schemas.json_schema.schema import validator
 from odradek.schemas.registry.client import Schema

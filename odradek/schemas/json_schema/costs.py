@@ -12,7 +12,7 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from odradek.schemas.depth import measure
+from odradek.network.inputs.limits import measure
 
 LIMIT_S = 0.5
 LIMIT_S_PER_VALUE = 0.001

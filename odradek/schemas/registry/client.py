@@ -19,9 +19,7 @@ from odradek.network import http_client
 from odradek.network.inputs.json_text import parse_json
 from odradek.network.inputs.limits import load_json
 from odradek.network.inputs.text_files import MAX_BYTES, read_text
-from odradek.schemas.errors import RegistryError as RegistryError
-from odradek.schemas.errors import UnknownSchemaError as UnknownSchemaError
-from odradek.schemas.errors import UnsupportedSchemaError
+from odradek.schemas.errors import RegistryError, UnknownSchemaError, UnsupportedSchemaError
 from odradek.schemas.identity import MAX_REGISTRY_ID, Guid
 from odradek.schemas.registry.patience import Patience
 from odradek.schemas.registry.subjects import context_of, qualified

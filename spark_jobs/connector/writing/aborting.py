@@ -11,12 +11,13 @@ from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs.connector.writing import effectively_once as once
 from odradek.spark_jobs.connector.writing.claims import abort_claimed, fence_surplus
 from odradek.spark_jobs.connector.writing.outages import ABORT_MS, can_abort, warn_of_open_transactions
+from odradek.spark_jobs.connector.writing.replays import Prepared
 from odradek.spark_jobs.options.checks import OptionError
 from odradek.spark_jobs.options.write import WriteOptions
 from odradek.timer.clock import SystemClock
 
 
-def abort_write(options: WriteOptions, tokens: Collection[str], reported: Sequence[once.Prepared] = ()) -> None:
+def abort_write(options: WriteOptions, tokens: Collection[str], reported: Sequence[Prepared] = ()) -> None:
     """Abort the transactions that tasks have reported or claimed. Warns if some may stay open."""
     clock = SystemClock()
     names = [each.place.transactional_id for each in reported if each.sent]

@@ -34,10 +34,16 @@ from odradek.spark_jobs.connector.writing.markers import (
     read_markers,
     write_down,
 )
-from odradek.spark_jobs.connector.writing.replays import NUMBER_CURE, OWN_ID_CURE, given_to, may_be_new, to_commit
-from odradek.spark_jobs.connector.writing.replays import Place as Place
-from odradek.spark_jobs.connector.writing.replays import Prepared as Prepared
-from odradek.spark_jobs.connector.writing.replays import ReplayError as ReplayError
+from odradek.spark_jobs.connector.writing.replays import (
+    NUMBER_CURE,
+    OWN_ID_CURE,
+    Place,
+    Prepared,
+    ReplayError,
+    given_to,
+    may_be_new,
+    to_commit,
+)
 from odradek.spark_jobs.connector.writing.runs import BESIDE_STREAM, is_query_run, run_of
 from odradek.spark_jobs.options.write import WriteOptions
 from odradek.timer.clock import Clock

@@ -8,9 +8,8 @@ from weakref import WeakKeyDictionary
 
 from odradek.client.admin.topics import partition_count
 from odradek.client.outgoing import Batch
-from odradek.client.producer import ProduceError as ProduceError
+from odradek.client.producer import ProduceError, ProducerSettings, Stamps
 from odradek.client.producer import Producer as ClientProducer
-from odradek.client.producer import ProducerSettings, Stamps
 from odradek.client.routing import Failure
 from odradek.client.transaction import Transaction
 from odradek.log.topic_partition import TopicPartition

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import pyarrow as pa
 
-from odradek.schemas.avro.tree import NO_DEFAULT, AvroType, Field, avro_type
+from odradek.schemas.avro.tree import AvroType
 from odradek.spark_jobs.schemas.shapes import AS_TEXT
-
-__all__ = ["NO_DEFAULT", "SCALARS", "TIMESTAMPS", "AvroType", "Field", "avro_type", "column_type", "single_type"]
 
 SCALARS = {
     "null": pa.null(),

@@ -20,16 +20,17 @@ from odradek.schemas.avro.checks import check_payload
 from odradek.schemas.avro.codec import AvroCodec
 from odradek.schemas.avro.faults import payload_fault
 from odradek.schemas.avro.hazards import endless
-from odradek.schemas.avro.schema import MAX_VALUES_WITHOUT_BYTES as MAX_VALUES_WITHOUT_BYTES
 from odradek.schemas.avro.schema import parse_avro, read_payload
+from odradek.schemas.avro.tree import AvroType, avro_type
 from odradek.schemas.avro.values import read_value, with_length
+from odradek.schemas.cache import remembered
+from odradek.schemas.errors import RecordError, UnsupportedSchemaError
 from odradek.schemas.registry.client import Schema
-from odradek.spark_jobs.schemas.avro.column_types import AvroType, avro_type, column_type, single_type
+from odradek.spark_jobs.schemas.avro.column_types import column_type, single_type
 from odradek.spark_jobs.schemas.avro.plan import avro_program
 from odradek.spark_jobs.schemas.avro.resolution import Plan, resolve
 from odradek.spark_jobs.schemas.carried import MAX_TYPES
 from odradek.spark_jobs.schemas.columnar.program import Program
-from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
 from odradek.spark_jobs.schemas.shapes import ARRAY, AS_TEXT, JSON_TEXT, MAP, RECORD, SCALAR, Branch, FieldError, Shape
 
 MAX_READER_TYPES = MAX_TYPES

@@ -8,8 +8,9 @@ from collections.abc import Sequence
 import numpy as np
 import pyarrow as pa
 
+from odradek.schemas.avro.tree import NO_DEFAULT, AvroType, Field
 from odradek.spark_jobs.schemas.avro import loop
-from odradek.spark_jobs.schemas.avro.column_types import NO_DEFAULT, AvroType, Field, column_type, single_type
+from odradek.spark_jobs.schemas.avro.column_types import column_type, single_type
 from odradek.spark_jobs.schemas.avro.resolution import best_match, field_targets
 from odradek.spark_jobs.schemas.avro.values import Convert, ResolutionError, default_value, scalar_converter
 from odradek.spark_jobs.schemas.columnar import arrays

@@ -14,9 +14,10 @@ from collections.abc import Callable, Sequence
 from operator import itemgetter
 from typing import Any, NamedTuple, NoReturn
 
+from odradek.schemas.avro.tree import NO_DEFAULT, AvroType, Field
 from odradek.schemas.avro.values import to_json
 from odradek.schemas.avro.wire import is_tagged
-from odradek.spark_jobs.schemas.avro.column_types import NO_DEFAULT, AvroType, Field, single_type
+from odradek.spark_jobs.schemas.avro.column_types import single_type
 from odradek.spark_jobs.schemas.avro.values import Convert, ResolutionError, default_value, scalar_converter
 from odradek.spark_jobs.schemas.json_schema.shapes import as_text
 from odradek.spark_jobs.schemas.shapes import AS_TEXT, FieldError

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from odradek.schemas.avro.tree import NO_DEFAULT, AvroType
 from odradek.schemas.decimals import unscaled_decimal
 from odradek.schemas.exact import to_decimal, to_double, to_float
-from odradek.spark_jobs.schemas.avro.column_types import NO_DEFAULT, TIMESTAMPS, AvroType, single_type
+from odradek.spark_jobs.schemas.avro.column_types import TIMESTAMPS, single_type
 from odradek.spark_jobs.schemas.json_schema.shapes import as_text
 from odradek.spark_jobs.schemas.shapes import AS_TEXT
 

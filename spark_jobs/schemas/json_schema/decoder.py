@@ -14,13 +14,14 @@ from typing import Any
 import pyarrow as pa
 
 from odradek.network.inputs.json_text import RoundedFloat
+from odradek.schemas.cache import remembered
+from odradek.schemas.errors import RecordError, UnsupportedSchemaError
 from odradek.schemas.exact import json_double, json_integer
 from odradek.schemas.json_schema.digits import parse_with_digits, text_of
 from odradek.schemas.json_schema.schema import parse_json_schema
 from odradek.schemas.json_schema.translations import kept_validator, translation
 from odradek.schemas.registry.client import Schema
 from odradek.spark_jobs.schemas.columnar.program import Program
-from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
 from odradek.spark_jobs.schemas.json_schema.readers import ArrayReader, MapReader, RecordReader
 from odradek.spark_jobs.schemas.json_schema.shapes import (
     MAX_DEPTH,

@@ -13,9 +13,9 @@ from typing import Any
 import pyarrow as pa
 
 from odradek.schemas.decimals import MAX_PRECISION, decimal_text, unscaled_decimal
+from odradek.schemas.errors import RecordError
 from odradek.schemas.exact import to_decimal
 from odradek.schemas.protobuf.imports import DECIMAL_FILE
-from odradek.spark_jobs.schemas.decoders import RecordError
 
 
 def is_decimal(field: Any) -> bool:

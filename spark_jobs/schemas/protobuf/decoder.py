@@ -16,6 +16,8 @@ from typing import Any, NamedTuple
 
 import pyarrow as pa
 
+from odradek.schemas.cache import remembered
+from odradek.schemas.errors import RecordError, UnsupportedSchemaError
 from odradek.schemas.framing import FrameError, message_path, path_bytes
 from odradek.schemas.protobuf.meaning import common_fields, is_displaced, is_lossy, misread_symbols, reachable_fields
 from odradek.schemas.protobuf.schema import chosen_message, messages_by_path
@@ -24,7 +26,6 @@ from odradek.schemas.protobuf.values import message_to_json
 from odradek.schemas.registry.client import Schema
 from odradek.spark_jobs.schemas.carried import MAX_TYPES
 from odradek.spark_jobs.schemas.columnar.program import Program
-from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
 from odradek.spark_jobs.schemas.protobuf.decimals import decimal_converter, decimal_type, is_decimal
 from odradek.spark_jobs.schemas.protobuf.plan import protobuf_program
 from odradek.spark_jobs.schemas.shapes import ARRAY, JSON_TEXT, MAP, RECORD, SCALAR, Branch, FieldError, Shape

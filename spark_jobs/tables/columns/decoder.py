@@ -8,9 +8,10 @@ from typing import Any, Protocol, TypeVar, cast
 
 import pyarrow as pa
 
+from odradek.schemas.errors import RecordError, UnsupportedSchemaError
 from odradek.schemas.registry.client import Schema
 from odradek.spark_jobs.schemas.columnar.program import NoProgramError, Program
-from odradek.spark_jobs.schemas.decoders import Decoder, RecordError, UnsupportedSchemaError
+from odradek.spark_jobs.schemas.decoders import Decoder
 from odradek.spark_jobs.schemas.decoding import Decode
 from odradek.spark_jobs.schemas.json_schema.decoder import JsonDecoder
 from odradek.spark_jobs.schemas.shapes import Shape

@@ -17,12 +17,12 @@ from pyspark.sql import types as t
 
 from odradek.schemas.avro.schema import parse_avro
 from odradek.schemas.avro.tree import avro_type
+from odradek.schemas.errors import MissingPackageError, UnknownSchemaError, UnsupportedSchemaError
 from odradek.schemas.framing import frame_head
 from odradek.schemas.identity import HEAD_SIZES, HEADER_NAMES, invalid_header, split
 from odradek.schemas.protobuf.schema import chosen_message, compile_schema
-from odradek.schemas.registry.client import JSON, PROTOBUF, FolderRegistry, Registry, Schema, UnknownSchemaError
+from odradek.schemas.registry.client import JSON, PROTOBUF, FolderRegistry, Registry, Schema
 from odradek.schemas.registry.lookups import for_one_batch
-from odradek.spark_jobs.schemas.decoders import MissingPackageError, UnsupportedSchemaError
 from odradek.spark_jobs.schemas.decoding import ERROR, NULL, Decode, make_decoder, spark_type
 from odradek.spark_jobs.tables.columns.decoder import DecodeForTable, grown, placed
 from odradek.spark_jobs.tables.columns.layout import Column, Layout

@@ -18,6 +18,7 @@ import click
 from pyspark.sql import functions as f
 
 from odradek.client.admin.configs import TOPIC_RESOURCE, alter_configs, describe_configs
+from odradek.client.producer import ProduceError
 from odradek.client.transaction import TransactionError
 from odradek.log.records.compression.codecs import Codec
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -25,7 +26,7 @@ from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.connector.writing import effectively_once as once
 from odradek.spark_jobs.connector.writing.aborting import abort_write
-from odradek.spark_jobs.connector.writing.producer import ProduceError
+from odradek.spark_jobs.connector.writing.replays import Place, ReplayError
 from odradek.spark_jobs.connector.writing.sink import write_once
 from odradek.spark_jobs.connector.writing.unfinished import new_token
 from odradek.spark_jobs.driver.batches import await_open_transactions
@@ -84,7 +85,7 @@ class DeadLetterTopic:
         """
         with self._reported(), ClusterMetadata(self._read) as metadata:
             # This also ends the transaction of a run that was killed.
-            begun = once.begin(metadata.client, SystemClock(), self._write, once.Place(self._name, sys.maxsize, 0))
+            begun = once.begin(metadata.client, SystemClock(), self._write, Place(self._name, sys.maxsize, 0))
             rejected = self._unwritten(metadata, rejected, since)
             limit = self._make_room(metadata, largest + _OVERHEAD_BYTES)
         options = replace(
@@ -92,7 +93,7 @@ class DeadLetterTopic:
             batch_bytes=min(self._write.batch_bytes, limit // 2),
             codec=Codec.GZIP if largest > _COMPRESS_BYTES else self._write.codec,
         )
-        place = once.Place(self._name, max((each.batch + 1 for each in begun.stored), default=0), 0)
+        place = Place(self._name, max((each.batch + 1 for each in begun.stored), default=0), 0)
         # The letter's own timestamp is the present, or retention might delete it at once.
         sources = {"timestamp": f.expr(milliseconds_sql()), "error": ERROR, **{name: name for name in _ORIGIN}}
         added = [f.struct(f.lit(name).alias("key"), _text(column).alias("value")) for name, column in sources.items()]
@@ -163,7 +164,7 @@ def _identity(*origin: Any) -> Any:
     return f.struct(f.array(*origin).alias("origin"), f.xxhash64("key", "value").alias("digest")).alias("_identity")
 
 
-def _send(options: WriteOptions, place: once.Place, token: str, batches: Iterator[Any]) -> Iterator[Any]:
+def _send(options: WriteOptions, place: Place, token: str, batches: Iterator[Any]) -> Iterator[Any]:
     """Runs on an executor. Yields the reason for a failure as a row, so that the job can report it without a trace."""
     import pyarrow as pa
 
@@ -178,5 +179,5 @@ def _send(options: WriteOptions, place: once.Place, token: str, batches: Iterato
             once.commit(client, clock, options, [prepared])
     except _FAILURES as error:
         yield pa.RecordBatch.from_pydict({"failure": [str(error)]})
-    except once.ReplayError:
+    except ReplayError:
         yield pa.RecordBatch.from_pydict({"failure": [_OVERTAKEN]})

@@ -12,8 +12,7 @@ import click
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
-from odradek.schemas.registry.client import RegistryError
-from odradek.spark_jobs.schemas.decoders import MissingPackageError
+from odradek.schemas.errors import MissingPackageError, RegistryError
 from odradek.spark_jobs.schemas.decoding import ERROR, spark_type
 from odradek.spark_jobs.tables import schema as c
 from odradek.spark_jobs.tables.columns import widening as w

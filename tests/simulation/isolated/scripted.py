@@ -4,8 +4,8 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 from odradek.controller.events.manager import ControllerState
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.isolated.site import IsolatedSite, PatientWriter
 from tests.simulation.planned import test_drains
 from tests.simulation.real.client import Client

@@ -1,6 +1,6 @@
 """One partition with three replicas on four brokers, and the faults that separate a broker from the others."""
 
-from odradek.network.client.connection import ConnectionFailed
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.planned.site import BROKERS, PlannedSite
 from tests.simulation.planned.writers import Writer
 from tests.simulation.real import scripted_site

@@ -5,7 +5,6 @@ import pytest
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.leader import isolation
 from odradek.broker.requests.fetch.readers import ClientReader
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.machine_tags import Machine
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
@@ -17,6 +16,7 @@ from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.isolated.scripted import is_closed
 from tests.simulation.real import brokers
 from tests.simulation.real.scripted_site import TP

@@ -4,8 +4,8 @@ from itertools import count
 
 import pytest
 
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from odradek.broker.replication.leader import isolation
+from odradek.controller.topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest

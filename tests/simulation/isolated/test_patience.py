@@ -6,7 +6,7 @@ from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.replication.leader import isolation
 from odradek.controller.controller import Controller
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.connection import ConnectionFailed
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.isolated.scripted import is_closed
 from tests.simulation.isolated.site import PatientWriter
 from tests.simulation.planned.site import BROKERS

@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from odradek.log.records.record import Record
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.network.protocol.messages.write_txn_markers import (
     WritableTxnMarker,
     WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
 )
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.operators.model import ACKS_HEADER, Batch, Topic, records_of
 from tests.simulation.operators.replicas import Replicas

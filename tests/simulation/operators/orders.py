@@ -6,7 +6,6 @@ from random import Random
 
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import decode_controller
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -30,6 +29,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.operators.clients import SteppingClient
 from tests.simulation.operators.model import Topic
 from tests.simulation.operators.replicas import Replicas

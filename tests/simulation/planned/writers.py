@@ -2,7 +2,7 @@
 
 from itertools import count
 
-from odradek.network.client.connection import ConnectionFailed
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.client import Client
 from tests.simulation.real.history import History

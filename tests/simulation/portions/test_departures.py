@@ -7,13 +7,13 @@ from itertools import chain
 import pytest
 
 from odradek.broker.api import update_metadata
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.leader import isr_changes
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.controller import controller
 from odradek.controller.elections.ballots import Ballots
 from odradek.controller.events import portions as _portions
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import NO_LEADER

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
-from odradek.network.client.connection import ConnectionFailed
+from odradek.controller.topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -22,6 +21,7 @@ from odradek.network.protocol.messages.create_partitions import CreatePartitions
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.real import tables, trimming
 from tests.simulation.real.client import PARTITIONS, Client, Stopped
 

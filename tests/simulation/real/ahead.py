@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from random import Random
 
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests import read_ahead
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.producers.entry import NUM_BATCHES_TO_RETAIN
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.server.requests.request import Request

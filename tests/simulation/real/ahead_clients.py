@@ -11,7 +11,7 @@ from odradek.log.producers.entry import NUM_BATCHES_TO_RETAIN
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.connection import ConnectionFailed, RequestTimedOut
+from odradek.network.client.connection import RequestTimedOut
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequest,
@@ -24,6 +24,7 @@ from odradek.network.protocol.messages.offset_fetch import (
     OffsetFetchRequestTopics,
 )
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.brokers import Cluster, partition_of_group
 from tests.simulation.real.client import GROUP, PARTITIONS, Client

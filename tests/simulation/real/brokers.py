@@ -12,9 +12,10 @@ from typing import Any
 import greenlet
 
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC, partition_for
+from odradek.broker.internal_topic_names import partition_for
 from odradek.broker.server import succession
 from odradek.broker.server.broker_server import BrokerServer
+from odradek.controller.topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import PartitionState, decode_partition_state
 from odradek.log.management import manager as log_manager

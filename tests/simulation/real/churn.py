@@ -6,7 +6,7 @@ from collections import Counter
 from random import Random
 
 from odradek.broker.coordinators.groups.consumer.migration import Migration
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
+from odradek.controller.topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real import migrants
 from tests.simulation.real.brokers import Cluster, partition_of_group

@@ -6,7 +6,7 @@ import contextlib
 from random import Random
 from typing import Any
 
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.messages.offset_fetch import (
@@ -14,6 +14,7 @@ from odradek.network.protocol.messages.offset_fetch import (
     OffsetFetchRequestGroup,
     OffsetFetchRequestTopics,
 )
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.clock import SystemClock
 from tests.simulation.real.brokers import PORT, Cluster
 from tests.simulation.real.history import History

@@ -9,13 +9,13 @@ from pathlib import Path
 from types import SimpleNamespace
 from zlib import crc32
 
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication.health.reports import Reporter
 from odradek.broker.replication.partition import Partition
+from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.cleaner import loans
 from odradek.log.directory import reserves
 from odradek.log.management.preallocations import Preallocations
-from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.records.append_types import AppendOrigin
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.stories import STORIES, Repertoire
 from tests.simulation.real.substitutes import simulate_all_locks

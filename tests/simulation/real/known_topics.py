@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 from odradek.controller.zk.znodes import paths
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import decode_response
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.server.requests.request import Request
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.client import Client

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from random import Random
 
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
+from odradek.controller.topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.partition.damage import damage_of
 from odradek.log.records.record import iter_records

@@ -7,7 +7,6 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages import consumer_protocol_assignment as embedded
 from odradek.network.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
@@ -21,6 +20,7 @@ from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequestTopic,
 )
 from odradek.network.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.brokers import Cluster, partition_of_group
 from tests.simulation.real.client import GROUP, PARTITIONS

@@ -11,7 +11,6 @@ from odradek.log.producers.entry import NUM_BATCHES_TO_RETAIN
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from odradek.network.protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnTopic
@@ -28,6 +27,7 @@ from odradek.network.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitRequestTopic,
 )
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.client import GROUP, PARTITIONS, TRANSACTION, Client

@@ -9,7 +9,6 @@ import contextlib
 from collections import Counter
 from typing import Any, NamedTuple
 
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
@@ -35,6 +34,7 @@ from odradek.network.protocol.messages.offset_fetch import (
     OffsetFetchRequestGroup,
     OffsetFetchRequestTopics,
 )
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.administrators import ORDER_MS
 from tests.simulation.real.brokers import Cluster

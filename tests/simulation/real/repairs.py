@@ -11,8 +11,9 @@ from odradek.broker.replication.repair.peers import Peers
 from odradek.controller.config import ControllerConfig
 from odradek.log.directory.admission import State
 from odradek.log.files.checkpoint import START_CHECKPOINT
+from odradek.log.files.damage_file import Damage
 from odradek.log.management import set_aside
-from odradek.log.partition.damage import Damage, damage_of, report_damage
+from odradek.log.partition.damage import damage_of, report_damage
 from odradek.log.records.batch import LOG_OVERHEAD
 from odradek.log.records.record import iter_records
 from odradek.network.protocol.errors import ErrorCode

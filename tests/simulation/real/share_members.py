@@ -12,10 +12,11 @@ from odradek.broker.share_partitions.acknowledgements import AcknowledgeType
 from odradek.broker.share_partitions.sessions import FINAL_EPOCH, INITIAL_EPOCH
 from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages import share_acknowledge, share_fetch
 from odradek.network.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.client import GROUP, Client

@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable
 from functools import partial
 
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, SHARE_TOPIC
+from odradek.controller.topic_names import OFFSETS_TOPIC, SHARE_TOPIC
 from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode

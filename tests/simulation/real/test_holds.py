@@ -7,7 +7,6 @@ import pytest
 
 from odradek.broker.coordinators.groups import loader
 from odradek.broker.requests import hold_purgatory
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.api import API
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
@@ -24,6 +23,7 @@ from odradek.network.protocol.messages.init_producer_id import InitProducerIdReq
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.client import Client
 from tests.simulation.real.history import History

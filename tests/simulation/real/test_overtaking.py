@@ -3,10 +3,11 @@
 import pytest
 
 from odradek.broker.requests.produce.overtaking import MAX_REFUSALS
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.produce import PartitionProduceData
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.real import test_full_disks
 from tests.simulation.real.brokers import PORT
 from tests.simulation.real.full_disks import ROOMY

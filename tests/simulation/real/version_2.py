@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.end_txn import EndTxnRequest
 from odradek.network.protocol.messages.txn_offset_commit import (
@@ -12,6 +11,7 @@ from odradek.network.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitRequestTopic,
 )
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.client import GROUP, TRANSACTION

@@ -12,9 +12,9 @@ from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import decode_controller
 from odradek.controller.zk.znodes.restore_mark import try_mark
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.replica_tags import MARK, HeldBack, carried
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.scripted_site import TP, Site

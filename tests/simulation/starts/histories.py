@@ -10,7 +10,6 @@ from random import Random
 
 from odradek.controller.zk.ops import Delete
 from odradek.controller.zk.znodes.registrations import REGISTRATIONS
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
     AlterReplicaLogDirsRequest,
@@ -21,6 +20,7 @@ from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsRequest,
     DeleteRecordsTopic,
 )
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.clock import SystemClock
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.brokers import Cluster

@@ -6,7 +6,6 @@ from random import Random
 
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import decode_controller
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -31,6 +30,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.tiered.clients import LEDGER, PARTITIONS, PASSING, TieredClient
 from tests.simulation.tiered.judge import Judge
 

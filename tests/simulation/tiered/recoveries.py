@@ -19,7 +19,6 @@ from odradek.log.remote.leader import task
 from odradek.log.remote.rebuilding import plan_rebuild, why_outdated
 from odradek.log.remote.store.layout import Place, part_file
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsPartition,
@@ -37,6 +36,7 @@ from odradek.network.protocol.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
 )
 from odradek.network.protocol.replica_tags import GiveUp, tags_of
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.brokers import Cluster, SimBroker
 from tests.simulation.real.client import Client

@@ -28,7 +28,7 @@ from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
-from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import (

@@ -8,8 +8,8 @@ import pytest
 
 from odradek.broker.replication.leader_appender import DiskFullError
 from odradek.client.cures import describe, unreachable
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.socket_wrappers import ConnectionFailed
 
 
 @pytest.mark.parametrize(

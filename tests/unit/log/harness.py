@@ -13,8 +13,8 @@ from odradek.log.partition.leader_appends import LogAppendInfo
 from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.local.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.recovery.loader import LoadOptions, open_log
 from odradek.log.segments.segment import LogSegment
 from odradek.log.topic_partition import TopicPartition

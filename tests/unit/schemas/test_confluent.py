@@ -14,9 +14,10 @@ from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, Proto
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import message_factory
 
+from odradek.schemas.errors import RecordError
 from odradek.schemas.protobuf.schema import compile_schema
 from odradek.schemas.registry import client as registry
-from odradek.schemas.values import RecordError, ValueDecoder, ValueEncoder
+from odradek.schemas.values import ValueDecoder, ValueEncoder
 from tests.support.schema_registries import framed
 
 CONTEXT = SerializationContext("t", MessageField.VALUE)

@@ -18,8 +18,9 @@ from odradek.cli.records.consuming.formats import Fields
 from odradek.cli.records.schema_options import decoders, decoding_options
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
+from odradek.schemas.errors import RecordError
 from odradek.schemas.registry.client import open_registry
-from odradek.schemas.values import RecordError, ValueDecoder
+from odradek.schemas.values import ValueDecoder
 from tests.support.schema_registries import folder, framed, mock_registry
 from tests.unit.schemas.test_confluent import message_class
 

@@ -10,16 +10,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.schemas.framing import message_path, path_bytes
+from odradek.schemas.errors import RecordError, RegistryError, UnsupportedSchemaError
+from odradek.schemas.framing import is_framed, message_path, path_bytes
 from odradek.schemas.registry.client import AVRO, JSON, PROTOBUF, FolderRegistry, Schema, open_registry
-from odradek.schemas.values import (
-    RecordError,
-    RegistryError,
-    UnsupportedSchemaError,
-    ValueDecoder,
-    ValueEncoder,
-    is_framed,
-)
+from odradek.schemas.values import ValueDecoder, ValueEncoder
 from tests.support.avro_schemas import doubling, record
 from tests.support.cluster import python_environment
 from tests.support.refusals import value_or_refusal

@@ -13,7 +13,7 @@ from functools import partial
 
 from odradek.broker.coordinators.groups.assignment.assigner import Assigner
 from odradek.broker.coordinators.groups.assignment.assignors.spec import NO_PARTITIONS, Partitions
-from odradek.broker.coordinators.groups.assignment.epoch_group import MemberTimers
+from odradek.broker.coordinators.groups.assignment.epoch_group import Done, MemberTimers
 from odradek.broker.coordinators.groups.assignment.metadata import TopicsView
 from odradek.broker.coordinators.groups.assignment.model import (
     STATIC_LEAVE_EPOCH,
@@ -27,7 +27,7 @@ from odradek.broker.coordinators.groups.consumer.assigning import MayDescribe, p
 from odradek.broker.coordinators.groups.consumer.changes import SetCurrent, SetMember, SetTargetEpoch, Update
 from odradek.broker.coordinators.groups.consumer.config import ConsumerGroupConfig, GroupOverrides
 from odradek.broker.coordinators.groups.consumer.describe import ConsumerGroupDescription, describe
-from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup, Done
+from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
 from odradek.broker.coordinators.groups.consumer.membership import require_sender
 from odradek.broker.coordinators.groups.consumer.migration import Migration
 from odradek.broker.coordinators.groups.consumer.reconciliation import reconcile

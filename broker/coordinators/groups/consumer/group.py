@@ -7,9 +7,7 @@ from collections.abc import Iterable, Mapping
 from enum import Enum
 
 from odradek.broker.coordinators.groups.assignment.assignors.spec import Partitions, TopicIdPartition
-from odradek.broker.coordinators.groups.assignment.epoch_group import Done as Done
 from odradek.broker.coordinators.groups.assignment.epoch_group import EpochGroup, put_or_remove
-from odradek.broker.coordinators.groups.assignment.epoch_group import PendingWrite as PendingWrite
 from odradek.broker.coordinators.groups.assignment.model import (
     CurrentAssignment,
     MemberState,

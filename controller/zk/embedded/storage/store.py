@@ -19,8 +19,6 @@ from odradek.platform.disk import full_sync
 from odradek.platform.files import fcntl
 from odradek.timer.chance import Chance
 
-__all__ = ["FileStore", "StoreError"]
-
 # A log of this size is closed, and a process of its own makes a snapshot of what is before it.
 LOG_BYTES = 64 << 20
 # Every start begins a log; at a start with more of them than this a snapshot is made too.

@@ -12,8 +12,8 @@ from operator import itemgetter
 from odradek.cli.records.consuming.fetcher import Fetcher
 from odradek.client.cures import describe, out_of_range
 from odradek.client.errors import CommandError
-from odradek.client.groups.offsets import EARLIEST, LATEST, list_offsets
-from odradek.client.offsets import maybe_remote
+from odradek.client.groups.offsets import list_offsets
+from odradek.client.offsets import EARLIEST, LATEST, maybe_remote
 from odradek.dev.polling import wait_until
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition

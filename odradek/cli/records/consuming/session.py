@@ -12,7 +12,7 @@ from odradek.cli.records.consuming.subscription import Leaders, Subscription
 from odradek.client.admin.open_transactions import LASTING_MS, stop_notice
 from odradek.client.batches import MAX_WAIT_MS, Fetched
 from odradek.client.errors import CommandError
-from odradek.client.groups.offsets import EARLIEST
+from odradek.client.offsets import EARLIEST
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient

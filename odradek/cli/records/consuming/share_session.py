@@ -11,7 +11,8 @@ from odradek.client.admin.configs import GROUP_RESOURCE, describe_configs
 from odradek.client.admin.open_transactions import stop_notice
 from odradek.client.batches import MAX_WAIT_MS, Fetched
 from odradek.client.cures import describe
-from odradek.client.groups.offsets import LATEST, list_offsets
+from odradek.client.groups.offsets import list_offsets
+from odradek.client.offsets import LATEST
 from odradek.client.share_fetcher import Place, ShareFetcher
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition

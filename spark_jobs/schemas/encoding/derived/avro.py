@@ -9,9 +9,10 @@ from typing import Any
 import pyarrow as pa
 
 from odradek.schemas.avro.schema import parse_avro
+from odradek.schemas.avro.tree import AvroType, avro_type
 from odradek.schemas.decimals import MAX_PRECISION
 from odradek.schemas.registry.client import Schema
-from odradek.spark_jobs.schemas.avro.column_types import AvroType, avro_type, column_type
+from odradek.spark_jobs.schemas.avro.column_types import column_type
 from odradek.spark_jobs.schemas.avro.resolution import PROMOTIONS
 from odradek.spark_jobs.schemas.encoding import values as v
 from odradek.spark_jobs.schemas.encoding.derived.earlier import (

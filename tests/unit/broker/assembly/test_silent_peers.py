@@ -16,7 +16,7 @@ from odradek.broker.cluster.controller_channel import ControllerChannel, connect
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.controller.channel.manager import ChannelManager, connector
-from odradek.network.client.connection import ConnectionFailed, RequestTimedOut
+from odradek.network.client.connection import RequestTimedOut
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.update_metadata import (
@@ -25,6 +25,7 @@ from odradek.network.protocol.messages.update_metadata import (
     UpdateMetadataRequest,
 )
 from odradek.network.sasl.login import login_wrapper
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.network.tls.client import tls_wrapper
 from odradek.timer.metrics import NULL_METRICS
 from odradek.timer.worker import Workers

@@ -6,8 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.broker.console.access import Doorkeeper, Problem, check_post, host_name, is_loopback
+from odradek.broker.console.access import Doorkeeper, Problem, check_post, is_loopback
 from odradek.broker.monitoring.http.messages import HttpRequest
+from odradek.network.dns_rebinding import host_name
 
 
 def request(peer: str = "127.0.0.1", method: str = "GET", **headers: str) -> HttpRequest:

@@ -7,8 +7,8 @@ import pytest
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.once import MAX_REMEMBERED, Once
 from odradek.broker.console.question import Question
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.socket_wrappers import ConnectionFailed
 
 
 def change(change_id):

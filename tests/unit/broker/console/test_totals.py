@@ -8,7 +8,7 @@ from odradek.broker.console.access import Problem
 from odradek.broker.console.api import groups
 from odradek.broker.console.api.topics import sizes
 from odradek.broker.console.question import Question
-from odradek.broker.console.reading import EARLIEST, LATEST
+from odradek.client.offsets import EARLIEST, LATEST
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_groups import DescribedGroup, DescribeGroupsResponse

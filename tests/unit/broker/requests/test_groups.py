@@ -6,7 +6,7 @@ import os
 import pytest
 
 from odradek.broker.replication.leader import partition_reads
-from odradek.broker.requests.fetch import turn as fetch_groups
+from odradek.broker.requests.fetch.wire import MAX_COPIED_BYTES
 from odradek.broker.security.acl.bindings import (
     ALLOW,
     LITERAL,
@@ -269,7 +269,7 @@ def test_commits_share_a_write_and_keep_their_own_errors(broker, topic, writes):
     assert [[each.value.offset for each in offsets.values()] for offsets in found] == [[67], [61], [62], []]
 
 
-@pytest.mark.parametrize("size", [10, fetch_groups.MAX_COPIED_BYTES + 1])
+@pytest.mark.parametrize("size", [10, MAX_COPIED_BYTES + 1])
 def test_fetches_woken_by_one_append_share_the_read_and_keep_their_sessions(broker, topic, size, monkeypatch):
     clients, producer = [broker.client() for _ in range(10)], broker.client()
     for client in clients:

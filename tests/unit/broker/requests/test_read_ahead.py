@@ -5,8 +5,8 @@ from unittest import mock
 
 import pytest
 
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.produce import turn as produce_groups
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.records.compression.codecs import Codec
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest

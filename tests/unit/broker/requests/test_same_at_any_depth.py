@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.network.protocol.header import RequestHeader, encode_request
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic

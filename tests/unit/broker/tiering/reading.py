@@ -15,7 +15,7 @@ from odradek.broker.tiering.reads.tier import RemoteReads
 from odradek.broker.tiering.shared import Tiering
 from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.producer_replay import producer_snapshot_at
-from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.remote import manifest_format
 from odradek.log.remote.batches import batches_in
 from odradek.log.remote.leader.retention import delete_uploaded_segments

@@ -16,10 +16,10 @@ from odradek.cli.replicas.reassignment_throttles import (
     plan_moves,
     throttled_replicas,
 )
-from odradek.cli.replicas.reassignments import Ongoing, Watch, submit, wait_until_done
+from odradek.cli.replicas.reassignments import Watch, submit, wait_until_done
 from odradek.client.errors import CommandError
+from odradek.client.placement.replicas import Ongoing
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
@@ -47,6 +47,7 @@ from odradek.network.protocol.messages.list_partition_reassignments import (
     OngoingPartitionReassignment,
     OngoingTopicReassignment,
 )
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.clock import ManualClock
 
 ZERO, ONE = TopicPartition("t", 0), TopicPartition("t", 1)

@@ -8,7 +8,8 @@ from typing import Any, cast
 import pytest
 
 from odradek.client.errors import CommandError
-from odradek.client.groups.offsets import LATEST, Target, list_offsets, parse_target
+from odradek.client.groups.offsets import Target, list_offsets, parse_target
+from odradek.client.offsets import LATEST
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
 from odradek.network.client.long_waits import LongWaits

@@ -22,9 +22,9 @@ from odradek.log.config import LogConfig
 from odradek.log.errors import LogCleaningAbortedError, LogError
 from odradek.log.files.checkpoint import CheckpointFile
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.timer.clock import ManualClock, SystemClock
 from odradek.timer.traced_lock import first_in_line
 from tests import sized

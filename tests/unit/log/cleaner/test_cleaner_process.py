@@ -20,9 +20,9 @@ from odradek.log.cleaner.threads import CleanerConfig, LogCleaner, Throttler
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogCleaningAbortedError
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.timer.clock import ManualClock
 from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch, iter_batches

@@ -5,8 +5,8 @@ import pytest
 from odradek.log.cleaner.cleanable import cleanable_offsets, log_to_clean
 from odradek.log.cleaner.cleaning_pass import Cleaner
 from odradek.log.config import LogConfig
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.compression.codecs import Codec
-from odradek.log.records.validation.appends import AppendOrigin
 from tests.support.appends import append_as_leader
 from tests.support.codec_cases import CODEC_LEVELS, CODECS, compressed_batch, independent_values, record_values
 from tests.support.wire import batch

@@ -19,9 +19,9 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 from odradek.log.cleaner.threads import LogCleaner
 from odradek.log.config import LogConfig
 from odradek.log.partition.local.fetch_data import FetchIsolation
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
-from odradek.log.records.validation.appends import AppendOrigin
 from tests import sized
 from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch, checked_batches

@@ -12,9 +12,10 @@ from odradek.log.config import LogConfig
 from odradek.log.deletion.cuts import cut_tail
 from odradek.log.deletion.retention import delete_old_segments
 from odradek.log.errors import CorruptRecordError
+from odradek.log.files.damage_file import Damage
 from odradek.log.integrity.scrubbing import inspect_segment, scrub_segment
 from odradek.log.management.splice import holes_of, record_loss
-from odradek.log.partition.damage import Damage, damage_of, report_damage, seal_segment
+from odradek.log.partition.damage import damage_of, report_damage, seal_segment
 from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.records.compression.codecs import Codec

@@ -10,7 +10,7 @@ import pytest
 from odradek.log.cleaner.manager import ABORTED
 from odradek.log.cleaner.threads import CleanerConfig
 from odradek.log.config import LogConfig
-from odradek.log.management.manager import LogManagerSettings
+from odradek.log.management.settings import LogManagerSettings
 from odradek.log.partition.leader_epoch import LeaderEpochCache
 from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.partition.partition_log import PartitionLog

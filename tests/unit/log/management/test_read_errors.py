@@ -12,9 +12,9 @@ from odradek.log.errors import CorruptRecordError
 from odradek.log.files.read_errors import PAGE_BYTES, SPREAD_MS, SPREAD_PLACES
 from odradek.log.management import scrubber as _scrubber
 from odradek.log.partition.damage import damage_of
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import Record
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.segments.split import copy_range
 from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch

@@ -9,14 +9,15 @@ from pathlib import Path
 import pytest
 
 from odradek.log.errors import CorruptRecordError, StorageError
-from odradek.log.management.manager import LogManager, LogManagerSettings
+from odradek.log.management.manager import LogManager
 from odradek.log.management.scrubber import read_sparing_cache
+from odradek.log.management.settings import LogManagerSettings
 from odradek.log.partition.damage import damage_of
 from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.records.visibility import is_hidden
 from odradek.log.tools.verify import Severity, Verifier
 from odradek.platform.page_cache import is_cached

@@ -7,10 +7,10 @@ import pytest
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptRecordError
 from odradek.log.partition.follower_appends import append_unflushed
-from odradek.log.producers.state import ProducerAppendInfo
+from odradek.log.producers.entry import ProducerAppendInfo
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import MAX_INT32
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
-from odradek.log.records.validation.appends import AppendOrigin
 from tests import sized
 from tests.support.appends import append_as_leader
 from tests.unit.log.harness import Harness, batch

@@ -14,10 +14,10 @@ from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.leader_appends import MAX_BATCHES_PER_WRITE, Run, write_run
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.producers.state import ProducerStateManager
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import MAX_INT32, RecordBatch
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.segments import file_records
 from tests import sized
 from tests.support.appends import append_as_leader, append_run

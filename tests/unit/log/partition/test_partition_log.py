@@ -25,8 +25,8 @@ from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.entry import VerificationGuard
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.segments.segment import LogSegment
 from tests.support.appends import append_as_leader
 from tests.support.platforms import path_of

@@ -24,8 +24,8 @@ from odradek.log.partition.offset_lookup import EARLIEST_LOCAL_TIMESTAMP, EARLIE
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.producer_replay import producer_snapshot_at
 from odradek.log.producers.snapshot import encode_snapshot
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.record import EndTxnMarker, build_end_txn_marker
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.remote.leader.retention import delete_uploaded_segments, leave_store
 from tests import sized
 from tests.support.appends import append_as_leader

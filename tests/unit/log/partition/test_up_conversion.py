@@ -9,10 +9,11 @@ import pytest
 from odradek.log.config import LogConfig
 from odradek.log.errors import InvalidRecordError
 from odradek.log.partition.conversion_process import ConversionProcess
+from odradek.log.records.append_types import AppendOrigin, UpConverted, ValidatedRecords
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.old_formats import encode_message, encode_wrapper
 from odradek.log.records.record import Record
-from odradek.log.records.validation.appends import AppendOrigin, UpConverted, ValidatedRecords, validate_for_leader
+from odradek.log.records.validation.appends import validate_for_leader
 from tests.support.platforms import NEEDS_CONVERSION_PROCESS
 
 pytestmark = NEEDS_CONVERSION_PROCESS

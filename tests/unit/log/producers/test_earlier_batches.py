@@ -14,9 +14,9 @@ from odradek.log.partition.leader_appends import LogAppendInfo
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers import earlier_batches
 from odradek.log.producers.earlier_batches import MAX_INDEX_ENTRIES
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import MAX_INT32
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
-from odradek.log.records.validation.appends import AppendOrigin
 from tests.support.appends import append_as_leader
 from tests.unit.log.harness import Harness, append, batch, segment_bases
 

@@ -19,12 +19,12 @@ from odradek.log.errors import (
     TransactionCoordinatorFencedError,
 )
 from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
-from odradek.log.producers.entry import BatchMetadata, ProducerStateEntry
+from odradek.log.producers.entry import BatchMetadata, CompletedTxn, ProducerStateEntry
 from odradek.log.producers.snapshot import decode_snapshot, encode_snapshot, read_snapshot
-from odradek.log.producers.state import CompletedTxn, ProducerStateConfig, ProducerStateManager
+from odradek.log.producers.state import ProducerStateConfig, ProducerStateManager
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import MAX_INT32, RecordBatch
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.segments.txn_index import AbortedTxn, TransactionIndex
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.clock import ManualClock

@@ -3,8 +3,8 @@
 import pytest
 
 from odradek.log.errors import InvalidProducerEpochError, InvalidTxnStateError
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
-from odradek.log.records.validation.appends import AppendOrigin
 from tests.support.appends import append_as_leader
 from tests.unit.log.harness import Harness, batch
 

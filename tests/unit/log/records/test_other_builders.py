@@ -13,14 +13,15 @@ from kafka.record.default_records import DefaultRecordBatchBuilder as PythonBuil
 from kafka.record.legacy_records import LegacyRecordBatchBuilder
 from kafka.record.memory_records import MemoryRecords
 
-from odradek.broker.api.produce import first_batch_fault
+from odradek.broker.requests.produce.admission import first_batch_fault
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogError
+from odradek.log.records.append_types import AppendOrigin, ValidatedRecords
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import Record, iter_records
-from odradek.log.records.validation.appends import AppendOrigin, ValidatedRecords, validate_for_leader
+from odradek.log.records.validation.appends import validate_for_leader
 from odradek.network.protocol.header import decode_request_header
 from odradek.network.protocol.messages.fetch import FetchResponse
 from odradek.network.protocol.messages.produce import ProduceRequest, ProduceResponse

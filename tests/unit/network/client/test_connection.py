@@ -12,10 +12,11 @@ from typing import Any
 import pytest
 
 from benchmarks.method.async_connection import AsyncConnection
-from odradek.network.client.connection import Connection, ConnectionFailed, CorrelationIds, RequestTimedOut
+from odradek.network.client.connection import Connection, CorrelationIds, RequestTimedOut
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.produce import ProduceResponse
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.clock import SystemClock
 from tests.support.sockets import EchoBroker, Servers, produce
 

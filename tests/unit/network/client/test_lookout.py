@@ -10,9 +10,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.client.lookout import Lookout
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 from tests.support.sockets import produce

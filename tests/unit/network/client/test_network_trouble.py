@@ -9,9 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
-from odradek.network.client.connection import AuthenticationFailed
 from odradek.network.protocol.messages.create_topics import CreateTopicsRequest
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
+from odradek.network.socket_wrappers import AuthenticationFailed
 from tests.support.polling import eventually
 from tests.support.troubled_network import TroubledNetwork
 from tests.unit.network.client.test_cluster_client import Cluster

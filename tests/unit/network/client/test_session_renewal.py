@@ -7,12 +7,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from odradek.network.client.connection import AuthenticationFailed, Connection, ConnectionFailed, Secured
+from odradek.network.client.connection import Connection
 from odradek.network.client.security import chain
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.sasl import login
 from odradek.network.sasl.login import SaslSession
 from odradek.network.sasl.mechanism import ClientMechanism
+from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed, Secured
 from odradek.timer.clock import ManualClock, SystemClock
 from tests.support.sockets import EchoBroker, Servers, produce
 

@@ -6,10 +6,11 @@ import threading
 
 import pytest
 
-from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages.produce import ProduceResponse
 from odradek.network.server.requests.inline import InlineRule, at_most
 from odradek.network.server.requests.request import Request
+from odradek.network.socket_wrappers import ConnectionFailed
 from tests.support.polling import eventually
 from tests.support.sockets import EchoBroker, Servers, produce, produce_frame
 

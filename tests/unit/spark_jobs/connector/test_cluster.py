@@ -11,7 +11,6 @@ import pytest
 pytest.importorskip("pyarrow")
 
 from odradek.network.client.cluster_metadata import BrokerAddress, ClusterMetadata, PartitionMetadata, TopicMetadata
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.client.long_waits import LongWaits
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.list_offsets import (
@@ -19,6 +18,7 @@ from odradek.network.protocol.messages.list_offsets import (
     ListOffsetsResponse,
     ListOffsetsTopicResponse,
 )
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.spark_jobs.connector import cluster as subject
 from odradek.spark_jobs.options.connection import ClientSettings
 from odradek.spark_jobs.options.read import LATEST

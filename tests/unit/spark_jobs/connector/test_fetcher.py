@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from odradek.network.client.cluster_metadata import BrokerAddress, ClusterMetadata, PartitionMetadata, TopicMetadata
-from odradek.network.client.connection import ConnectionFailed
 from odradek.network.client.long_waits import LongWaits
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.fetch import FetchableTopicResponse, FetchResponse, PartitionData
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.spark_jobs.connector import fetcher as subject
 from odradek.spark_jobs.connector.offsets.planning import Range
 from odradek.spark_jobs.options.read import EARLIEST

@@ -9,8 +9,8 @@ import click
 import pytest
 from click.testing import CliRunner
 
+from odradek.spark_jobs.driver import RUNNING_CLUSTER
 from odradek.spark_jobs.driver.session import SHORT_LIVED, kafka_options, launch_settings
-from odradek.spark_jobs.jobs import RUNNING_CLUSTER
 from odradek.spark_jobs.options.connection import BOOTSTRAP
 
 

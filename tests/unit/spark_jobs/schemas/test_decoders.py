@@ -17,10 +17,10 @@ import fastavro
 import pyarrow as pa
 
 from odradek.schemas.avro.hazards import endless, has_items_without_bytes
+from odradek.schemas.errors import UnknownSchemaError, UnsupportedSchemaError
 from odradek.schemas.framing import FrameError, message_path
-from odradek.schemas.registry.client import AVRO, JSON, PROTOBUF, FolderRegistry, Schema, UnknownSchemaError
+from odradek.schemas.registry.client import AVRO, JSON, PROTOBUF, FolderRegistry, Schema
 from odradek.spark_jobs.schemas import decoding
-from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError
 from odradek.spark_jobs.schemas.decoding import Decode, make_decoder
 from odradek.spark_jobs.schemas.framing import frames_of
 from odradek.spark_jobs.schemas.protobuf import decoder as protobuf

@@ -13,8 +13,8 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
+from odradek.schemas.errors import UnsupportedSchemaError
 from odradek.schemas.registry.client import JSON, Schema
-from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError
 from tests.unit.spark_jobs.schemas.test_decoders import decode, framed
 
 NULL, STRING = {"type": "null", "title": "Not included"}, {"type": "string"}

@@ -11,9 +11,9 @@ pytest.importorskip("pyspark.sql.datasource")
 
 from google.protobuf import descriptor_pb2
 
+from odradek.schemas.errors import MissingPackageError, UnsupportedSchemaError
 from odradek.schemas.protobuf.files import files_of
 from odradek.schemas.registry.client import PROTOBUF, Schema
-from odradek.spark_jobs.schemas.decoders import MissingPackageError, UnsupportedSchemaError
 from tests.unit.spark_jobs.schemas.test_decoders import decode, framed
 
 

@@ -16,17 +16,10 @@ from typing import Any
 import pytest
 
 from odradek.network.client import long_waits
+from odradek.schemas.errors import RegistryError, UnknownSchemaError
 from odradek.schemas.identity import Guid
 from odradek.schemas.registry import client as registry_module
-from odradek.schemas.registry.client import (
-    AVRO,
-    PROTOBUF,
-    HttpRegistry,
-    RegistryError,
-    Schema,
-    UnknownSchemaError,
-    open_registry,
-)
+from odradek.schemas.registry.client import AVRO, PROTOBUF, HttpRegistry, Schema, open_registry
 from odradek.spark_jobs.schemas.outages import open_for_query
 from odradek.spark_jobs.workers import contact
 from tests.support.certificates import Authority

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 from odradek.broker.console.api import originals
 from odradek.broker.console.api import records as browse
 from odradek.broker.console.question import Question
-from odradek.broker.console.reading import EARLIEST, LATEST
 from odradek.broker.console.records import responses
+from odradek.client.offsets import EARLIEST, LATEST
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import BatchBuilder, ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.timer.clock import ManualClock

@@ -8,10 +8,10 @@ from odradek.broker.coordinators.share.config import ShareCoordinatorConfig
 from odradek.broker.coordinators.share.coordinator import ShareCoordinator
 from odradek.broker.coordinators.share.log import ReplicatedStateLog
 from odradek.broker.coordinators.share.persister import RecordState, ShareKey, StateBatch, StateChange
-from odradek.broker.internal_topic_names import SHARE_TOPIC
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.leader import isr_changes as changes
 from odradek.broker.requests.registry import HANDLERS
+from odradek.controller.topic_names import SHARE_TOPIC
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition

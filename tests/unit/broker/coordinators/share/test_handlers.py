@@ -12,10 +12,10 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.coordinators.share import records, wire
 from odradek.broker.coordinators.share.keys import coordinator_key, parse_coordinator_key
 from odradek.broker.coordinators.share.persister import ShareKey
-from odradek.broker.internal_topic_names import SHARE_TOPIC
 from odradek.broker.monitoring.metrics import MetricsRegistry
 from odradek.broker.requests.registry import handlers_for
 from odradek.broker.security.authorization import Operation
+from odradek.controller.topic_names import SHARE_TOPIC
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from odradek.timer.clock import ManualClock

@@ -8,12 +8,12 @@ import pytest
 
 from odradek.broker.api import write_txn_markers
 from odradek.broker.coordinators.groups.group_offsets import Committer, OffsetAndMetadata, TransactionalProducer
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.replication.leader.isr_changes import update_follower
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import FetchParams, FetchPartitionData
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.partition.local.fetch_data import FetchIsolation
-from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.segments.segment import LogSegment
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode as E

@@ -8,9 +8,10 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from odradek.broker.replication.follower.leader_endpoint import LeaderConnection
-from odradek.network.client.connection import ConnectionFailed, RequestTimedOut
+from odradek.network.client.connection import RequestTimedOut
 from odradek.network.protocol.header import RequestHeader, encode_response
 from odradek.network.protocol.messages.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.clock import ManualClock, SystemClock
 from tests.support.platforms import linux_only
 

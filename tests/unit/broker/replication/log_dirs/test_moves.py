@@ -15,9 +15,11 @@ from odradek.log.cleaner.threads import CleanerConfig
 from odradek.log.config import LogConfig
 from odradek.log.deletion.retention import delete_old_segments
 from odradek.log.errors import StorageError
+from odradek.log.files.damage_file import Damage
 from odradek.log.files.file_range import LogFileRange
-from odradek.log.management.manager import LogManager, LogManagerSettings
-from odradek.log.partition.damage import Damage, change_damage, report_damage
+from odradek.log.management.manager import LogManager
+from odradek.log.management.settings import LogManagerSettings
+from odradek.log.partition.damage import change_damage, report_damage
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.remote.leader.retention import delete_uploaded_segments
 from odradek.log.topic_partition import TopicPartition

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.broker.replication.repair.peers import Peers
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.connection import ConnectionFailed
+from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.clock import ManualClock
 
 

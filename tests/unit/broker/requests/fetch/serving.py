@@ -8,7 +8,7 @@ from odradek.broker.requests.fetch.admission import serve
 from odradek.broker.requests.fetch.wire import of_message
 from odradek.broker.requests.fetch_session_cache import Bounds, SessionCache
 from odradek.broker.security.authorization import ResourceType
-from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.file_range import is_file_range

@@ -6,7 +6,7 @@ from odradek.broker.replication.leader import partition_reads
 from odradek.broker.requests.fetch import turn as fetch_groups
 from odradek.broker.requests.fetch.sessions import SessionReader
 from odradek.broker.requests.quota_call import QuotaCall
-from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic

@@ -6,7 +6,6 @@ from random import Random
 
 import pytest
 
-from odradek.broker.api.fetch import partition_answer
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.leader.awaited_followers import AwaitedFollowers
 from odradek.broker.replication.leader.fetch_reads import read_entries
@@ -15,9 +14,10 @@ from odradek.broker.replication.results import FetchPartitionData, LogReadResult
 from odradek.broker.replication.waiting.reader import has_enough
 from odradek.broker.requests import fetch_session_cache
 from odradek.broker.requests.fetch.readers import ANY_CLIENT, params_of
+from odradek.broker.requests.fetch.responses import partition_answer
 from odradek.broker.requests.fetch.wire import of_message
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import (

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.broker.api.fetch import partition_answer
 from odradek.broker.replication.results import EpochEndOffset, LogReadResult
+from odradek.broker.requests.fetch.responses import partition_answer
 from odradek.broker.requests.fetch.wire import (
     FIRST_ENCODED_VERSION,
     FIRST_PARSED_VERSION,

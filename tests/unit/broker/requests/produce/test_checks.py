@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from odradek.broker.api.produce import first_batch_fault
+from odradek.broker.requests.produce.admission import first_batch_fault
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import Record
 from odradek.network.protocol.errors import ErrorCode

@@ -9,7 +9,7 @@ from odradek.broker.replication.log_dirs import future_log
 from odradek.log.partition import leader_appends
 from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records.validation.appends import AppendOrigin
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.segments import file_records
 from odradek.network.protocol.errors import ErrorCode
 from tests.support.wire import batch

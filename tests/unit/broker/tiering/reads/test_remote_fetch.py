@@ -11,8 +11,8 @@ from odradek.broker.tiering.reads.chunk_cache import CachedChunk
 from odradek.broker.tiering.settings import Quota
 from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.partition.producer_replay import producer_snapshot_at
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.remote.batches import NO_PRODUCERS, batches_in, below
 from odradek.log.remote.leader.retention import delete_uploaded_segments
 from odradek.log.remote.manifest import Manifest

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from odradek.log.deletion.cuts import cut_tail
+from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
-from odradek.log.records.validation.appends import AppendOrigin
 from odradek.log.remote.leader.retention import delete_uploaded_segments
 from tests.unit.broker.tiering.reading import TIME, TieredBroker
 from tests.unit.log.harness import batch

@@ -12,6 +12,7 @@ from odradek.log.errors import (
     RecordTooLargeError,
     UnknownCompressionError,
 )
+from odradek.log.records.append_types import AppendOrigin, ValidatedRecords
 from odradek.log.records.batch import DELETE_HORIZON_MASK, LOG_APPEND_TIME, Buffer, RecordBatch, write_header
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.old_formats import encode_message, encode_wrapper
@@ -24,7 +25,7 @@ from odradek.log.records.record import (
     iter_records,
 )
 from odradek.log.records.validation import rebuilding
-from odradek.log.records.validation.appends import AppendOrigin, ValidatedRecords, scan_replicated, validate_for_leader
+from odradek.log.records.validation.appends import scan_replicated, validate_for_leader
 from tests.support.batches import build_batch
 
 NOW = 1_700_000_000_000

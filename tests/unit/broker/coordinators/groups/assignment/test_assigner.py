@@ -12,7 +12,7 @@ import pytest
 
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.pace import Pace
-from odradek.broker.config.share_settings import ShareGroupSettings, _PacedSettings
+from odradek.broker.config.share_settings import ShareGroupSettings, ShareSettings
 from odradek.broker.coordinators.groups.assignment.assignors.uniform import assign_uniform
 from odradek.broker.coordinators.groups.consumer.config import ConsumerGroupConfig
 from odradek.broker.requests.gates import busy_groups
@@ -121,8 +121,7 @@ def test_an_assignment_of_a_group_that_has_emptied_is_dropped():
 
 def test_a_share_group_waits_for_the_interval_after_its_first_partitions():
     shares = Shares()
-    settings = _PacedSettings()
-    settings.pace, shares.services.settings_of = Pace(2000), lambda _: settings
+    shares.services.settings_of = lambda _: ShareSettings(pace=Pace(2000))
     assert (len(shares.assigned("a")), len(shares.assigned("b"))) == (2, 0)
     shares.advance(2050)
     assert (len(shares.assigned("a")), len(shares.assigned("b"))) == (1, 1)
