@@ -1,10 +1,22 @@
 """A leader's appends to a log or a partition, made with a `Run` as the broker makes them."""
 
-from odradek.log.partition.leader_appends import Run, is_flush_due, write_run
+from collections.abc import Iterable
+from typing import Any
+
+from odradek.log.partition.leader_appends import LogAppendInfo, Run, is_flush_due, write_run
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.producers.entry import VerificationGuard
 from odradek.log.records.append_types import AppendOrigin
 
 
-def append_run(log, batches, leader_epoch, origin=AppendOrigin.CLIENT, guards=(), transaction_versions=()):
+def append_run(
+    log: PartitionLog,
+    batches: Iterable[Any],
+    leader_epoch: int,
+    origin: AppendOrigin = AppendOrigin.CLIENT,
+    guards: Iterable[VerificationGuard | None] = (),
+    transaction_versions: Iterable[int] = (),
+) -> Run:
     """Append batches together. The senders of the returned run are their indexes, and errors are not raised."""
     run = Run(origin, lambda _: False)
     run.guards, run.transaction_versions = dict(enumerate(guards)), dict(enumerate(transaction_versions))
@@ -16,8 +28,13 @@ def append_run(log, batches, leader_epoch, origin=AppendOrigin.CLIENT, guards=()
 
 
 def append_as_leader(
-    log, records, leader_epoch, origin=AppendOrigin.CLIENT, verification_guard=None, transaction_version=0
-):
+    log: PartitionLog,
+    records: Any,
+    leader_epoch: int,
+    origin: AppendOrigin = AppendOrigin.CLIENT,
+    verification_guard: VerificationGuard | None = None,
+    transaction_version: int = 0,
+) -> LogAppendInfo:
     """Append one batch, and return its `LogAppendInfo` or raise its error."""
     run = append_run(log, [records], leader_epoch, origin, [verification_guard], [transaction_version])
     return run.info(0, leader_epoch)

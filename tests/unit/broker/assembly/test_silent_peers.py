@@ -15,7 +15,8 @@ from odradek.broker.assembly.replication import make_replica_manager
 from odradek.broker.cluster.controller_channel import ControllerChannel, connector
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication.waiting.action_queue import ActionQueue
-from odradek.controller.channel.manager import ChannelManager, connector
+from odradek.controller.channel.manager import ChannelManager
+from odradek.controller.channel.manager import connector as broker_connector
 from odradek.network.client.connection import RequestTimedOut
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
@@ -167,7 +168,7 @@ def test_threads_that_were_left_behind_do_not_pile_up(site, caplog):
 def test_the_controllers_thread_ends_with_the_brokers_registration(site):
     config = SimpleNamespace(broker_id=1, control_listener="PLAINTEXT")
     config.controller_socket_timeout_ms = config.request_timeout_ms = FOREVER_MS
-    channels = ChannelManager(1, connector(config, CLOCK, site.wrap), CLOCK)
+    channels = ChannelManager(1, broker_connector(config, CLOCK, site.wrap), CLOCK)
     channels.add_broker(SimpleNamespace(id=2, endpoint=lambda listener: site.cache.broker_node(2, listener)))
     channels.send(2, ApiVersionsRequest(), 0, None)
     site.wait_stuck()
