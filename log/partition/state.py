@@ -65,7 +65,7 @@ class LogNotes:
     """Its end offset, size and fingerprint before retention and the cleaner began; until they have been compared."""
     catch_up: CatchUp | None = None
     has_history_mark: bool = False
-    """Whether the directory has the file of `_history_mark.py`."""
+    """Whether the directory has the file of `log/recovery/history_mark.py`."""
     has_set_aside: bool = False
     """Whether the directory may have `.salvaged` files."""
     awaits_return: bool = False
@@ -117,7 +117,7 @@ class LogBase:
         self.env = local.env
         self.lock = TracedLock()
         self.start = Start(log_start_offset, log_start_offset, log_start_offset) if log_start_offset else NEW
-        """Lock-free: `_start/owner.py` replaces it as a whole."""
+        """Lock-free: `start/owner.py` replaces it as a whole."""
         self.start_on_disk = log_start_offset
         self.front_on_disk: range | None = NO_FRONT
         self.epoch_on_disk = -1
@@ -245,7 +245,7 @@ class LogBase:
 
     @property
     def damage(self) -> tuple[Damage, ...]:
-        """A view of `missing`; see `_damage.py`."""
+        """A view of `missing`; see `damage.py`."""
         return tuple(each.damage for each in self.missing if each.damage is not None)
 
     @damage.setter
