@@ -15,7 +15,7 @@ services:
     profiles: [spark]
     networks: [cluster]
     environment:
-      ODRADEK_BOOTSTRAP_SERVER: broker-0:19092,broker-1:19092,broker-2:19092
+      ODRADEK_BOOTSTRAP_SERVERS: broker-0:19092,broker-1:19092,broker-2:19092
     volumes: ["${SPARK_OUTPUT}:/output"]
 
   # `down --volumes` passes over a volume that only the services of a profile mount.

@@ -143,7 +143,7 @@ def cluster_options(function: F) -> F:
             "--bootstrap-server",
             "-b",
             callback=_or_the_running_cluster,
-            envvar=["ODRADEK_BOOTSTRAP_SERVERS", "ODRADEK_BOOTSTRAP_SERVER"],
+            envvar="ODRADEK_BOOTSTRAP_SERVERS",
             help="Comma-separated host:port list of bootstrap brokers.  [default: the running `odradek dev`]",
         )(decorated),
     )

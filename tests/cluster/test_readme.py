@@ -53,7 +53,7 @@ def test_the_tour(make_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
     environment = {
         **os.environ,
         **python_environment(),
-        "ODRADEK_BOOTSTRAP_SERVER": cluster.bootstrap,
+        "ODRADEK_BOOTSTRAP_SERVERS": cluster.bootstrap,
         # The disk of a machine that tests run on says nothing about the page.
         "ODRADEK_DISK_WARNING": "101",
         "ODRADEK_DISK_CRITICAL": "101",

@@ -23,7 +23,7 @@ def odradek(cluster: Cluster, *arguments: str, stdin: bytes = b"", code: int = 0
         capture_output=True,
         timeout=TIMEOUT_S,
         cwd=ROOT,
-        env={**os.environ, **python_environment(), "ODRADEK_BOOTSTRAP_SERVER": cluster.bootstrap},
+        env={**os.environ, **python_environment(), "ODRADEK_BOOTSTRAP_SERVERS": cluster.bootstrap},
         check=False,
     )
     output = done.stdout.decode() + done.stderr.decode()

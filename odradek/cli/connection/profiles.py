@@ -32,8 +32,6 @@ from odradek.network.inputs.limits import load_toml
 from odradek.network.inputs.text_files import read_text
 
 SERVERS = "ODRADEK_BOOTSTRAP_SERVERS"
-# The Compose files of release 0.11.0 set this one.
-OLD_SERVERS = "ODRADEK_BOOTSTRAP_SERVER"
 PROFILE = "ODRADEK_PROFILE"
 FILE = "ODRADEK_PROFILES"
 DEFAULT = "default"
@@ -58,9 +56,8 @@ def find(profile: str | None, environment: Mapping[str, str] = os.environ, of_fi
     code 2."""
     if profile is not None:
         return _of_profile(profile, "--profile", environment)
-    for name in (SERVERS, OLD_SERVERS):
-        if environment.get(name):
-            return Found(environment[name])
+    if servers := environment.get(SERVERS):
+        return Found(servers)
     if environment.get(PROFILE):
         return _of_profile(environment[PROFILE], PROFILE, environment)
     if of_file is not None:

@@ -25,8 +25,7 @@ def test_every_variable_is_on_the_page() -> None:
     files = [path for folder in ("broker", "odradek", "spark_jobs") for path in (ROOT / folder).rglob("*.py")]
     read = {name for path in files for name in re.findall(r'"(ODRADEK_[A-Z_]+)"', path.read_text())}
     assert "ODRADEK_PROFILE" in read
-    told = {*reference_page.VARIABLES, "ODRADEK_BOOTSTRAP_SERVER"}
-    assert {name for name in read if not internal.fullmatch(name)} <= told
+    assert {name for name in read if not internal.fullmatch(name)} <= set(reference_page.VARIABLES)
 
 
 def leaves(command: click.Command, context: click.Context) -> Iterator[tuple[str, click.Command]]:

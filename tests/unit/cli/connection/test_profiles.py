@@ -32,7 +32,6 @@ def test_the_first_that_says_something_counts(tmp_path: Path, capsys: pytest.Cap
     servers, profile = {"ODRADEK_BOOTSTRAP_SERVERS": "servers:3"}, {"ODRADEK_PROFILE": "two"}
     assert find("two", {**here, **servers}).servers == "two:2"
     assert find(None, {**here, **servers, **profile}).servers == "servers:3"
-    assert find(None, {**here, "ODRADEK_BOOTSTRAP_SERVER": "old:4", **profile}).servers == "old:4"
     assert find(None, {**here, **profile}).servers == "two:2"
     assert find(None, here).servers == "one:1"
     elsewhere = {"ODRADEK_PROFILES": str(file)}

@@ -31,7 +31,7 @@ of_odradek.add_command(job)
 
 @pytest.mark.parametrize(
     ("environment", "arguments", "expected"),
-    [({}, [], "dev:1"), ({}, ["-b", "h:1"], "h:1"), ({"ODRADEK_BOOTSTRAP_SERVER": "e:1"}, [], "e:1")],
+    [({}, [], "dev:1"), ({}, ["-b", "h:1"], "h:1"), ({"ODRADEK_BOOTSTRAP_SERVERS": "e:1"}, [], "e:1")],
 )
 def test_a_job_of_odradek_spark(environment: dict[str, str], arguments: list[str], expected: str) -> None:
     assert CliRunner(env=environment).invoke(of_odradek, ["job", *arguments]).output == f"{expected}\n"
