@@ -165,6 +165,10 @@ class TestProduct:
     def test_only_the_tables_of_apis_are_large_folders(self) -> None:
         assert large_folders(product()) == TABLES
 
+    def test_the_folders_of_the_console_are_small_too(self) -> None:
+        sizes = Counter(path.parent for path in (ROOT / "broker" / "console" / "static").rglob("*"))
+        assert max(sizes.values()) <= MOST_ENTRIES
+
     def test_every_path_is_public_and_names_a_job(self) -> None:
         assert badly_named(product()) == set()
 

@@ -10,20 +10,20 @@ import { empty, note } from "./lib/widgets.js";
 
 route("/", () => import("./views/overview.js"));
 route("/brokers/:id", () => import("./views/broker.js"));
-route("/topics", () => import("./views/topics.js"));
-route("/topics/:name", () => import("./views/topic.js"));
-route("/partitions", () => import("./views/partitions.js"));
+route("/topics", () => import("./views/topics/topics.js"));
+route("/topics/:name", () => import("./views/topics/topic.js"));
+route("/partitions", () => import("./views/topics/partitions.js"));
 route("/groups", () => import("./views/groups.js"));
 route("/groups/:id", () => import("./views/group.js"));
 route("/transactions", () => import("./views/transactions.js"));
 route("/transactions/:id", () => import("./views/transaction.js"));
-route("/records", () => import("./views/records.js"));
+route("/records", () => import("./views/records/records.js"));
 route("/schemas", () => import("./views/subjects.js"));
 route("/schemas/:name", () => import("./views/subject.js"));
 route("/acls", () => import("./views/acls.js"));
 route("/quotas", () => import("./views/quotas.js"));
-route("/internals", () => import("./views/internals.js"));
-route("/internals/:tab", () => import("./views/internals.js"));
+route("/internals", () => import("./views/internals/internals.js"));
+route("/internals/:tab", () => import("./views/internals/internals.js"));
 
 const HEARTBEAT_MS = 2000;
 const SILENCE_MS = 4000;

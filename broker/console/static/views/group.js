@@ -8,7 +8,7 @@ import { pollOne } from "../lib/live.js";
 import { topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { absent, button, empty, head, Notices, stats, twoLines } from "../lib/widgets.js";
-import { deleteGroup } from "./actions.js";
+import { deleteGroup } from "./topics/actions.js";
 import { groupState } from "./groups.js";
 import { resetOffsets } from "./reset.js";
 

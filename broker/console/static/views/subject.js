@@ -7,8 +7,8 @@ import { count, NONE } from "../lib/format.js";
 import { poll } from "../lib/live.js";
 import { current, subjectAddress, topicAddress } from "../lib/router.js";
 import { empty, head, note, stats, tabs } from "../lib/widgets.js";
-import { produceRecord } from "./produce.js";
-import { inBlocks } from "./record.js";
+import { produceRecord } from "./records/produce.js";
+import { inBlocks } from "./records/record.js";
 
 export const title = "Subject";
 const TYPES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };

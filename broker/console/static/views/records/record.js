@@ -1,9 +1,9 @@
 // One record, whole.
 
-import { h, replace } from "../lib/dom.js";
-import { bytes, count, plural, time } from "../lib/format.js";
-import { coloured, readable } from "../lib/json.js";
-import { note, say } from "../lib/widgets.js";
+import { h, replace } from "../../lib/dom.js";
+import { bytes, count, plural, time } from "../../lib/format.js";
+import { coloured, readable } from "../../lib/json.js";
+import { note, say } from "../../lib/widgets.js";
 
 const BLOCK_LINES = 200;
 const JSON_FORMS = ["json", "msgpack", "avro", "protobuf"];

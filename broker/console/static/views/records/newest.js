@@ -1,12 +1,12 @@
 // The newest records on a topic's page. A row leads to the record browser.
 
-import { h, replace } from "../lib/dom.js";
-import { stringify } from "../lib/exact.js";
-import { plural } from "../lib/format.js";
-import { idOf, Pager } from "../lib/pager.js";
-import { address } from "../lib/router.js";
-import { Table } from "../lib/table.js";
-import { empty, Notices } from "../lib/widgets.js";
+import { h, replace } from "../../lib/dom.js";
+import { stringify } from "../../lib/exact.js";
+import { plural } from "../../lib/format.js";
+import { idOf, Pager } from "../../lib/pager.js";
+import { address } from "../../lib/router.js";
+import { Table } from "../../lib/table.js";
+import { empty, Notices } from "../../lib/widgets.js";
 import { COLUMNS, warnings } from "./record_rows.js";
 
 export function newestRecords(life, topic) {

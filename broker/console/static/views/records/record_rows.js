@@ -1,8 +1,8 @@
 // What every list of records shows: its columns, and the warnings above it.
 
-import { h } from "../lib/dom.js";
-import { count, plural, time } from "../lib/format.js";
-import { unescaped } from "../lib/json.js";
+import { h } from "../../lib/dom.js";
+import { count, plural, time } from "../../lib/format.js";
+import { unescaped } from "../../lib/json.js";
 import { outcomeTag } from "./record.js";
 
 const MAX_PROBLEMS = 3;

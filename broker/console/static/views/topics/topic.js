@@ -1,19 +1,19 @@
 // One topic: its newest records, partitions, consumers and configuration.
 
-import { get } from "../lib/api.js";
-import { h, replace, update } from "../lib/dom.js";
-import { largest, minus, total } from "../lib/exact.js";
-import { atLeast, bytes, count, duration, NONE, plural } from "../lib/format.js";
-import { poll, pollOne } from "../lib/live.js";
-import { address, current, topicAddress } from "../lib/router.js";
-import { Table } from "../lib/table.js";
-import { absent, button, empty, head, leader, Notices, replicas, stats, tabs } from "../lib/widgets.js";
+import { get } from "../../lib/api.js";
+import { h, replace, update } from "../../lib/dom.js";
+import { largest, minus, total } from "../../lib/exact.js";
+import { atLeast, bytes, count, duration, NONE, plural } from "../../lib/format.js";
+import { poll, pollOne } from "../../lib/live.js";
+import { address, current, topicAddress } from "../../lib/router.js";
+import { Table } from "../../lib/table.js";
+import { absent, button, empty, head, leader, Notices, replicas, stats, tabs } from "../../lib/widgets.js";
 import { addPartitions, alterConfig, deleteRecords, deleteTopic, emptyTopic } from "./actions.js";
-import { configTable } from "./configs.js";
+import { configTable } from "../configs.js";
 import { consumerTable } from "./consumers.js";
-import { newestRecords } from "./newest.js";
+import { newestRecords } from "../records/newest.js";
 import { partitionState, TROUBLES } from "./partitions.js";
-import { produceRecord } from "./produce.js";
+import { produceRecord } from "../records/produce.js";
 import { throughput } from "./throughput.js";
 
 export const title = "Topic";

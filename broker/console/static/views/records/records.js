@@ -1,14 +1,14 @@
 // The record browser. Everything that is asked for stands in the address; contents are text and never anything else.
 
-import { get, isOutage } from "../lib/api.js";
-import { h, replace } from "../lib/dom.js";
-import { integer } from "../lib/exact.js";
-import { count, plural } from "../lib/format.js";
-import { poll, refresh } from "../lib/live.js";
-import { idOf, Pager, placeOf, placeText } from "../lib/pager.js";
-import { current, setParameters } from "../lib/router.js";
-import { Table } from "../lib/table.js";
-import { empty, head, Notices, say } from "../lib/widgets.js";
+import { get, isOutage } from "../../lib/api.js";
+import { h, replace } from "../../lib/dom.js";
+import { integer } from "../../lib/exact.js";
+import { count, plural } from "../../lib/format.js";
+import { poll, refresh } from "../../lib/live.js";
+import { idOf, Pager, placeOf, placeText } from "../../lib/pager.js";
+import { current, setParameters } from "../../lib/router.js";
+import { Table } from "../../lib/table.js";
+import { empty, head, Notices, say } from "../../lib/widgets.js";
 import { exportRecords, sendAgain } from "./originals.js";
 import { produceRecord } from "./produce.js";
 import { detail } from "./record.js";

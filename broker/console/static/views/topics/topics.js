@@ -1,12 +1,12 @@
 // All topics.
 
-import { get } from "../lib/api.js";
-import { h, replace } from "../lib/dom.js";
-import { atLeast, bytes, count, plural } from "../lib/format.js";
-import { poll } from "../lib/live.js";
-import { current, topicAddress } from "../lib/router.js";
-import { Table } from "../lib/table.js";
-import { choice, empty, filter, head, state, tabs } from "../lib/widgets.js";
+import { get } from "../../lib/api.js";
+import { h, replace } from "../../lib/dom.js";
+import { atLeast, bytes, count, plural } from "../../lib/format.js";
+import { poll } from "../../lib/live.js";
+import { current, topicAddress } from "../../lib/router.js";
+import { Table } from "../../lib/table.js";
+import { choice, empty, filter, head, state, tabs } from "../../lib/widgets.js";
 import { createTopic } from "./actions.js";
 
 export const title = "Topics";

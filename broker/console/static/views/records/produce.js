@@ -1,11 +1,11 @@
 // The dialog that produces one record.
 
-import { get } from "../lib/api.js";
-import { ticketFor } from "../lib/change.js";
-import { ask, field, STAY } from "../lib/dialog.js";
-import { h } from "../lib/dom.js";
-import { bytes, count } from "../lib/format.js";
-import { Notices, say } from "../lib/widgets.js";
+import { get } from "../../lib/api.js";
+import { ticketFor } from "../../lib/change.js";
+import { ask, field, STAY } from "../../lib/dialog.js";
+import { h } from "../../lib/dom.js";
+import { bytes, count } from "../../lib/format.js";
+import { Notices, say } from "../../lib/widgets.js";
 
 const FORMATS = [["text", "Text"], ["hex", "Hex"], ["schema", "JSON with a schema"], ["null", "Null"]];
 const utf8 = new TextEncoder();

@@ -1,12 +1,12 @@
 // Exports records and sends one again. The broker reads their bytes anew: the shown text may be cut or decoded.
 
-import { post } from "../lib/api.js";
-import { ticketFor } from "../lib/change.js";
-import { ask, field } from "../lib/dialog.js";
-import { h } from "../lib/dom.js";
-import { count, plural } from "../lib/format.js";
-import { idOf } from "../lib/pager.js";
-import { note, say } from "../lib/widgets.js";
+import { post } from "../../lib/api.js";
+import { ticketFor } from "../../lib/change.js";
+import { ask, field } from "../../lib/dialog.js";
+import { h } from "../../lib/dom.js";
+import { count, plural } from "../../lib/format.js";
+import { idOf } from "../../lib/pager.js";
+import { note, say } from "../../lib/widgets.js";
 
 const isUncommitted = (row) => row.transaction === "aborted" || row.transaction === "pending";
 

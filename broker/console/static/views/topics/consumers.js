@@ -1,12 +1,12 @@
 // The groups that consume one topic, with their lag in it.
 
-import { get } from "../lib/api.js";
-import { h } from "../lib/dom.js";
-import { atLeast, count, plural } from "../lib/format.js";
-import { groupAddress } from "../lib/router.js";
-import { Table } from "../lib/table.js";
-import { empty, Notices, tag } from "../lib/widgets.js";
-import { groupState } from "./groups.js";
+import { get } from "../../lib/api.js";
+import { h } from "../../lib/dom.js";
+import { atLeast, count, plural } from "../../lib/format.js";
+import { groupAddress } from "../../lib/router.js";
+import { Table } from "../../lib/table.js";
+import { empty, Notices, tag } from "../../lib/widgets.js";
+import { groupState } from "../groups.js";
 
 function groupName(row) {
   const link = h("a", { class: "name", href: groupAddress(row.id), title: row.id }, row.id);

@@ -1,14 +1,14 @@
 // The workings of the broker that serves this page, once a second for as long as the page is in sight.
 
-import { h, replace } from "../lib/dom.js";
-import { parse } from "../lib/exact.js";
-import { ApiError, get } from "../lib/api.js";
-import { poll } from "../lib/live.js";
-import { head, tabs } from "../lib/widgets.js";
-import * as controller from "./inside_controller.js";
-import * as replication from "./inside_replication.js";
-import * as requests from "./inside_requests.js";
-import * as waiting from "./inside_waiting.js";
+import { h, replace } from "../../lib/dom.js";
+import { parse } from "../../lib/exact.js";
+import { ApiError, get } from "../../lib/api.js";
+import { poll } from "../../lib/live.js";
+import { head, tabs } from "../../lib/widgets.js";
+import * as controller from "./controller.js";
+import * as replication from "./replication.js";
+import * as requests from "./requests.js";
+import * as waiting from "./waiting.js";
 
 export const title = "Internals";
 const SILENCE_MS = 10_000;

@@ -1,9 +1,9 @@
 // What records are wanted: fields whose values stand in the address.
 
-import { h, replace } from "../lib/dom.js";
-import { instant, number, toLocal, toUtc } from "../lib/inputs.js";
-import { current, setParameters } from "../lib/router.js";
-import { say } from "../lib/widgets.js";
+import { h, replace } from "../../lib/dom.js";
+import { instant, number, toLocal, toUtc } from "../../lib/inputs.js";
+import { current, setParameters } from "../../lib/router.js";
+import { say } from "../../lib/widgets.js";
 
 const STARTS = [["end", "Newest"], ["first", "Oldest"], ["offset", "From offset"], ["time", "From time"]];
 const FORMATS = [["auto", "Auto-detect"], ["text", "Text"], ["json", "JSON"], ["hex", "Hex"], ["msgpack", "MessagePack"], ["avro", "Avro"]];

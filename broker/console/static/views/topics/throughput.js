@@ -1,9 +1,9 @@
 // The records and bytes per second that are written to a topic, measured while its page is open.
 
-import { h, replace } from "../lib/dom.js";
-import { bytes, count, NONE, plural, rate } from "../lib/format.js";
-import { bytesAdded, rateOf, reading, recordsAdded, WINDOW_MS } from "../lib/rates.js";
-import { spark } from "../lib/widgets.js";
+import { h, replace } from "../../lib/dom.js";
+import { bytes, count, NONE, plural, rate } from "../../lib/format.js";
+import { bytesAdded, rateOf, reading, recordsAdded, WINDOW_MS } from "../../lib/rates.js";
+import { spark } from "../../lib/widgets.js";
 
 const HISTORY = 30;
 // Outlives the view, so that the figures stay when the user changes between the topic's tabs.

@@ -1,8 +1,8 @@
 // The way of a request through the broker, and the six parts of its time.
 
-import { h, replace, s } from "../lib/dom.js";
-import { count, duration, plural, rate } from "../lib/format.js";
-import { empty, spark } from "../lib/widgets.js";
+import { h, replace, s } from "../../lib/dom.js";
+import { count, duration, plural, rate } from "../../lib/format.js";
+import { empty, spark } from "../../lib/widgets.js";
 
 const PARTS = [["Request queue", 1], ["Local", 2], ["Remote", 3], ["Throttle", 4], ["Response queue", 5], ["Send", 6]];
 const HISTORY = 60;

@@ -1,8 +1,8 @@
 // The controller's queue, its events, and partitions and replicas that change their state.
 
-import { h, replace, update } from "../lib/dom.js";
-import { brokerName, count, duration, time } from "../lib/format.js";
-import { empty, note, stats } from "../lib/widgets.js";
+import { h, replace, update } from "../../lib/dom.js";
+import { brokerName, count, duration, time } from "../../lib/format.js";
+import { empty, note, stats } from "../../lib/widgets.js";
 
 const KEPT = 200;
 

@@ -1,11 +1,11 @@
 // What may be changed, each in a dialog. What cannot be taken back wants the name written out.
 
-import { ask, field } from "../lib/dialog.js";
-import { h } from "../lib/dom.js";
-import { integer } from "../lib/exact.js";
-import { count, plural } from "../lib/format.js";
-import { topicAddress } from "../lib/router.js";
-import { say } from "../lib/widgets.js";
+import { ask, field } from "../../lib/dialog.js";
+import { h } from "../../lib/dom.js";
+import { integer } from "../../lib/exact.js";
+import { count, plural } from "../../lib/format.js";
+import { topicAddress } from "../../lib/router.js";
+import { say } from "../../lib/widgets.js";
 
 export function createTopic() {
   ask({

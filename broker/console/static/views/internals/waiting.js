@@ -1,7 +1,7 @@
 // Purgatories, each with the timing wheel that its operations wait in: a ring a level, a segment per bucket.
 
-import { h, replace, s } from "../lib/dom.js";
-import { count, duration, plural } from "../lib/format.js";
+import { h, replace, s } from "../../lib/dom.js";
+import { count, duration, plural } from "../../lib/format.js";
 
 const ABOUT = {
   Produce: "Produce requests with acks=all that wait for replication.",

@@ -1,9 +1,9 @@
 // Replication as arrows: what this broker copies from leaders, and what its followers copy from it.
 
-import { h, replace, s } from "../lib/dom.js";
-import { largest } from "../lib/exact.js";
-import { count, plural } from "../lib/format.js";
-import { empty, state } from "../lib/widgets.js";
+import { h, replace, s } from "../../lib/dom.js";
+import { largest } from "../../lib/exact.js";
+import { count, plural } from "../../lib/format.js";
+import { empty, state } from "../../lib/widgets.js";
 
 const ROW = 92;
 const WIDTH = 860;
