@@ -26,7 +26,7 @@ from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import iter_records
 from odradek.network.server.socket_server import SocketServer
 from odradek.platform.disk import watched
-from odradek.platform.files import os
+from odradek.platform.files import fs
 from odradek.timer.executor import ThreadExecutor
 from odradek.timer.scheduler import Scheduler
 
@@ -110,9 +110,9 @@ def _bytes(reads: BoundedReads, path: str, field: str) -> float:
     return NO_VALUE if space is None else float(getattr(space, field) * space.f_frsize)
 
 
-def _space(path: str) -> os.statvfs_result | None:
+def _space(path: str) -> fs.statvfs_result | None:
     try:
-        return watched(os.statvfs, path)
+        return watched(fs.statvfs, path)
     except OSError:
         return None
 

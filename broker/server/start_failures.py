@@ -7,6 +7,7 @@ it happened.
 from __future__ import annotations
 
 import errno
+import os
 import re
 import socket
 from collections.abc import Iterable, Mapping
@@ -25,7 +26,7 @@ from odradek.log.directory.identity import LogDirLayoutError
 from odradek.log.errors import InconsistentMetadataError, LogError, StorageError
 from odradek.network.addresses import ForbiddenPortError
 from odradek.platform import ALTERNATIVE, IS_WINDOWS
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 _DISK = {errno.ENOSPC, errno.EROFS, errno.EACCES, errno.EPERM, errno.ENOTDIR, errno.EEXIST, errno.EDQUOT, errno.EIO}
 _CONNECT = "zookeeper.connect"
@@ -163,8 +164,8 @@ def _disk_problems(directories: Iterable[str]) -> Iterable[str]:
         if not there.is_dir():
             yield f"log directory {name}: {there} is a file; correct log.dirs"
             continue
-        state = os.statvfs(there)
-        if state.f_flag & os.ST_RDONLY:
+        state = fs.statvfs(there)
+        if state.f_flag & fs.ST_RDONLY:
             yield f"log directory {name} is on a read-only file system; mount it writable, or correct log.dirs"
         elif (state.f_blocks and state.f_bavail == 0) or (state.f_files and state.f_favail == 0):
             yield f"the disk of log directory {name} is full; free some space and start the broker again"

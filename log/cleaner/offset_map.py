@@ -20,7 +20,7 @@ from odradek.log.files.spare_descriptors import with_spare
 from odradek.log.records.scan.bulk import native
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import watched, watched_read
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 SLOT_SIZE = 24
 """The memory for each key: 16 bytes in the table, and 8 for the buffer of recent keys."""
@@ -103,12 +103,12 @@ class OffsetMap:
         return memoryview(native.find_keys(*self._parts(), keys)).cast("q")
 
     def _parts(self) -> tuple[object, ...]:
-        read = None if self._file is None else partial(watched_read, os.pread, self._file.fileno())
+        read = None if self._file is None else partial(watched_read, fs.pread, self._file.fileno())
         return self._table, self._recent, self._file_bytes, read
 
     def _write_recent(self) -> bool:
         """Empty the buffer of recent keys, if the file may grow by that much."""
-        space, size = watched(os.statvfs, self._directory), self._file_bytes + len(self._recent)
+        space, size = watched(fs.statvfs, self._directory), self._file_bytes + len(self._recent)
         if size > min(_MAX_FILE_BYTES, (space.f_bavail * space.f_frsize + self._file_bytes) * _FREE_SPACE_SHARE):
             return False
         if self._file is None:
@@ -119,7 +119,7 @@ class OffsetMap:
         except OSError as error:
             if error.errno not in (errno.ENOSPC, errno.EDQUOT):  # `statvfs` does not show a user's quota
                 raise
-            watched(os.ftruncate, self._file.fileno(), self._file_bytes)
+            watched(fs.ftruncate, self._file.fileno(), self._file_bytes)
             return False
         self._recent, self._file_bytes = bytearray(), size
         return True

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import socket
 from contextlib import suppress
@@ -13,7 +14,7 @@ from typing import Final
 from odradek.log.directory.life_note import boot_id
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import watched, watched_close
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 _KEPT_BLOCKS, _KEPT_PART = 4_096, 50
 """ext4 keeps this many blocks even from root, but at most this part of all."""
@@ -40,7 +41,7 @@ def sync_file_system(path: str) -> None:
         os.sync()
         return
     with suppress(OSError):
-        fd = watched(os.open, path, os.O_RDONLY)
+        fd = watched(fs.open, path, os.O_RDONLY)
         try:
             syncfs(fd)  # not watched: it also waits for the data of other programs
         finally:
@@ -61,12 +62,12 @@ def may_use_reserved_blocks(path: str) -> bool:
             if line.split(" ")[2] == f"{os.major(device)}:{os.minor(device)}":
                 kind, _, options = line.partition(" - ")[2].split(" ", 2)
                 owner = int(found[1]) if (found := re.search(r"(?:^|,)resuid=(\d+)", options)) else 0
-                is_ext = kind.startswith("ext") or (kind == "overlay" and watched(os.statvfs, path).f_files > 0)
+                is_ext = kind.startswith("ext") or (kind == "overlay" and watched(fs.statvfs, path).f_files > 0)
                 return is_ext and os.geteuid() == owner
     return False
 
 
-def writable_bytes(found: os.statvfs_result, *, uses_reserved_blocks: bool) -> int:
+def writable_bytes(found: fs.statvfs_result, *, uses_reserved_blocks: bool) -> int:
     blocks = found.f_bavail
     if uses_reserved_blocks:
         blocks = max(blocks, found.f_bfree - min(_KEPT_BLOCKS, found.f_blocks // _KEPT_PART))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+import os
 from collections.abc import Iterable, Mapping
 
 from odradek.log.directory.processes import PROCESSES
@@ -19,7 +20,7 @@ from odradek.log.files.handles import unlink_if_exists
 from odradek.log.files.names import CLEAN_SHUTDOWN_FILE, LOCK_FILE
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import full_sync, watched_close
-from odradek.platform.files import fcntl, os
+from odradek.platform.files import fs, locks
 from odradek.timer.traced_lock import TracedLock
 
 logger = logging.getLogger("log.management.log_dir")
@@ -113,9 +114,9 @@ class DirectoryFiles:
 
         Raises `LogDirLockedError` if another process has it.
         """
-        fd = os.open(os.path.join(self.path, LOCK_FILE), os.O_RDWR | os.O_CREAT, 0o644)
+        fd = fs.open(os.path.join(self.path, LOCK_FILE), os.O_RDWR | os.O_CREAT, 0o644)
         try:
-            fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            locks.lockf(fd, locks.LOCK_EX | locks.LOCK_NB)
         except OSError as error:
             os.close(fd)
             raise LogDirLockedError(
@@ -148,7 +149,7 @@ class DirectoryFiles:
     def write_clean_shutdown_marker(self) -> None:
         """The last thing written at a clean stop; vouches for everything in the directory."""
         path = os.path.join(self.path, CLEAN_SHUTDOWN_FILE)
-        fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
+        fd = fs.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
         try:
             os.write(fd, json.dumps({"version": 0, "brokerEpoch": -1}, separators=(",", ":")).encode())
             full_sync(fd)

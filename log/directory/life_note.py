@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import errno
 import json
+import os
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -19,7 +20,7 @@ from typing import Any
 from odradek.log.files.handles import unlink_if_exists
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import watched, watched_close, watched_read
-from odradek.platform.files import fcntl, os
+from odradek.platform.files import fs, locks
 
 NOTE_FILE = ".odradek_session"
 _SIZE = 512
@@ -42,9 +43,9 @@ class LifeNote:
     def __init__(self, directory: str, flags: int = 0) -> None:
         """Raises `BlockingIOError` if somebody else has the lock."""
         self._path = os.path.join(directory, NOTE_FILE)
-        self._fd = watched(os.open, self._path, os.O_RDWR | os.O_NOFOLLOW | flags, 0o600)
+        self._fd = watched(fs.open, self._path, os.O_RDWR | fs.O_NOFOLLOW | flags, 0o600)
         try:
-            fcntl.flock(self._fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            locks.flock(self._fd, locks.LOCK_EX | locks.LOCK_NB)
             self._stat = watched(os.fstat, self._fd)
         except OSError:
             watched_close(self._fd)
@@ -70,14 +71,14 @@ class LifeNote:
     def read(self) -> Any:
         """Returns the content, or None unless it was written to this very file since the machine started."""
         try:
-            stored = json.loads(watched_read(os.pread, self._fd, _SIZE, 0))
+            stored = json.loads(watched_read(fs.pread, self._fd, _SIZE, 0))
             return stored["content"] if stored["file"] == self._identity and None not in self._identity else None
         except (ValueError, KeyError, TypeError):
             return None
 
     def write(self, content: Any) -> None:
         text = json.dumps({"file": self._identity, "content": content})
-        watched(os.pwrite, self._fd, text.encode().ljust(_SIZE), 0)
+        watched(fs.pwrite, self._fd, text.encode().ljust(_SIZE), 0)
 
     def close(self) -> None:
         """Releases the lock. Others take that for the death of the process that the note is about."""
@@ -87,6 +88,6 @@ class LifeNote:
         """Deletes the file, unless the next process has replaced it already, and closes it."""
         try:
             if os.path.samestat(watched(os.stat, self._path), self._stat):
-                watched(os.unlink, self._path)
+                watched(fs.unlink, self._path)
         finally:
             self.close()

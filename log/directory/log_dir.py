@@ -5,6 +5,7 @@ Any call on a directory may hang, so a thread that also serves other directories
 
 from __future__ import annotations
 
+import os
 import threading
 from collections import Counter, deque
 from collections.abc import Collection, Hashable, Iterator
@@ -17,7 +18,7 @@ from typing import Any, Final, cast
 from odradek.log.directory.admission import CHECK_MS, GO, HEALTHY, HUNG_MS, READERS, RULES, SLOW_MS, Admission, Use
 from odradek.log.directory.files import DirectoryFiles
 from odradek.platform.disk import awaited, watched
-from odradek.platform.files import os
+from odradek.platform.files import fs
 from odradek.timer.clock import Clock, SystemClock
 from odradek.timer.executor import ThreadExecutor, Work
 from odradek.timer.worker import Workers
@@ -169,16 +170,16 @@ class LogDir(DirectoryFiles):
         """Whether the calling thread may wait for a read of this directory."""
         return threading.get_ident() in self.readers or not self._has_threads
 
-    def space(self) -> os.statvfs_result | None:
+    def space(self) -> fs.statvfs_result | None:
         """The size of the file system, or None if the directory does not respond. Raises `OSError`.
 
         A directory still responds while it is blocked for a moment, or while only a deletion hangs.
         """
-        state, found = self.state, list[os.statvfs_result]()
+        state, found = self.state, list[fs.statvfs_result]()
         keeps_clients_waiting = (state.is_blocked or state.is_stalled) and state.slow_ms >= HUNG_MS
         if keeps_clients_waiting or self._late[Lane.CHANGE] or self._late[Lane.PROBE]:
             return None
-        return found[0] if self.submit(Lane.PROBE, lambda: found.append(watched(os.statvfs, self.path))) else None
+        return found[0] if self.submit(Lane.PROBE, lambda: found.append(watched(fs.statvfs, self.path))) else None
 
     def device(self) -> int | None:
         """The device number of the file system, or None if the directory does not respond. Raises `OSError`."""

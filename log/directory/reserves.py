@@ -14,6 +14,7 @@ other processes write, so samples are frequent near the reserve.
 from __future__ import annotations
 
 import logging
+import os
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
@@ -30,7 +31,7 @@ from odradek.log.directory.file_system import (
 from odradek.log.directory.log_dir import LogDir, Surroundings
 from odradek.log.directory.space import UNKNOWN, Claim, Space, reserve_of
 from odradek.platform.disk import watched
-from odradek.platform.files import os
+from odradek.platform.files import fs
 from odradek.timer.executor import Work
 from odradek.timer.news import News
 from odradek.timer.worker import Worker
@@ -146,7 +147,7 @@ class Reserves:
         account = self._accounts.get(path)
         return UNKNOWN if account is None else account.space
 
-    def usable_bytes(self, path: str, found: os.statvfs_result) -> int:
+    def usable_bytes(self, path: str, found: fs.statvfs_result) -> int:
         """What the file system reports as available to this broker."""
         account = self._accounts.get(path)
         return writable_bytes(found, uses_reserved_blocks=account is not None and account.uses_reserved_blocks)
@@ -232,7 +233,7 @@ class Reserves:
         if directory.state.has_failed:
             return unknown
         try:
-            device, found = watched(os.stat, directory.path).st_dev, watched(os.statvfs, directory.path)
+            device, found = watched(os.stat, directory.path).st_dev, watched(fs.statvfs, directory.path)
         except OSError:
             return unknown
         if (total := found.f_blocks * found.f_frsize) <= 0:  # as on ramfs and some network file systems

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import os
 import re
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
@@ -17,7 +18,7 @@ from odradek.log.records.checksum import crc32c
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import full_sync, watched, watched_close, watched_read
-from odradek.platform.files import os, read_bytes
+from odradek.platform.files import fs, read_bytes
 from odradek.timer.sharing import shared
 from odradek.timer.traced_lock import TracedLock
 
@@ -75,9 +76,9 @@ def replace_file(
         except BaseException:
             # A half-written temporary is of no use, and on a full disk its space is.
             with contextlib.suppress(OSError):
-                watched(os.unlink, temporary)
+                watched(fs.unlink, temporary)
             raise
-    watched(os.replace, temporary, path)
+    watched(fs.replace, temporary, path)
     if sync if sync_name is None else sync_name:
         fsync_directory(os.path.dirname(path) or ".")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import logging
+import os
 import sys
 from contextlib import suppress
 
@@ -11,7 +12,7 @@ from odradek.log.files.read_errors import read_at
 from odradek.log.files.spare_descriptors import with_spare
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import watched
-from odradek.platform.files import fcntl, os
+from odradek.platform.files import fs
 from odradek.timer.sharing import shared
 from odradek.timer.traced_lock import TracedLock
 
@@ -36,9 +37,9 @@ def pread_fully(fd: int, size: int, position: int) -> bytes:
 
 def pwrite_fully(fd: int, data: bytes | bytearray | memoryview, position: int) -> None:
     """Write all of `data` at `position`. Raises `OSError`; then any prefix of it may have been written."""
-    done = watched(os.pwrite, fd, data, position)
+    done = watched(fs.pwrite, fd, data, position)
     while done < len(data):
-        n = watched(os.pwrite, fd, memoryview(data)[done:], position + done)
+        n = watched(fs.pwrite, fd, memoryview(data)[done:], position + done)
         if n == 0:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         done += n
@@ -105,7 +106,7 @@ class MovableFile(NamedFile):
 def unlink_if_exists(path: str) -> bool:
     """Remove the file `path`; False if there is none."""
     try:
-        watched(os.unlink, path)
+        watched(fs.unlink, path)
     except FileNotFoundError:
         return False
     return True
@@ -114,7 +115,7 @@ def unlink_if_exists(path: str) -> bool:
 def rename_if_exists(source: str, target: str) -> bool:
     """Rename `source` over `target`; False if there is no `source`."""
     try:
-        watched(os.rename, source, target)
+        watched(fs.rename, source, target)
     except FileNotFoundError:
         return False
     return True
@@ -145,6 +146,8 @@ def grow_descriptor_table() -> None:
     """
     if IS_WINDOWS:
         return
+    import fcntl
+
     limit = raise_descriptor_limit()
     highest = (_DESCRIPTORS if limit < 0 else min(limit, _DESCRIPTORS)) - 1
     with suppress(OSError), open(os.devnull, "rb") as file:

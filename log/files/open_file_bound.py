@@ -16,7 +16,7 @@ from weakref import WeakSet
 from odradek.log.files.handles import NamedFile
 from odradek.log.files.spare_descriptors import NO_DESCRIPTOR, with_spare
 from odradek.platform.disk import watched
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 T = TypeVar("T")
 
@@ -113,7 +113,7 @@ class OpenFileBound:
 
 def open_within(bound: OpenFileBound | None, file: object, path: str, flags: int) -> int:
     """A descriptor for `file`, by `with_descriptor`."""
-    return with_descriptor(bound, file, lambda: watched(os.open, path, flags, 0o644))
+    return with_descriptor(bound, file, lambda: watched(fs.open, path, flags, 0o644))
 
 
 def with_descriptor(bound: OpenFileBound | None, file: object, work: Callable[[], T]) -> T:

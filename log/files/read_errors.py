@@ -7,6 +7,7 @@ Readers get an `UnreadableError`, and handle it as they handle a wrong checksum.
 from __future__ import annotations
 
 import errno
+import os
 from collections.abc import Callable, Hashable, Iterable
 from pathlib import Path
 from typing import TypeVar
@@ -14,7 +15,7 @@ from typing import TypeVar
 from odradek.log.errors import CorruptIndexError, CorruptRecordError
 from odradek.log.files.spare_descriptors import with_spare
 from odradek.platform.disk import path_of, watched_read
-from odradek.platform.files import os, read_bytes
+from odradek.platform.files import fs, read_bytes
 
 PAGE_BYTES = 4096
 SPREAD_PLACES, SPREAD_MS = 10, 3_600_000
@@ -37,9 +38,9 @@ def read_at(fd: int, size: int, position: int, needed: int | None = None) -> byt
     Raises `UnreadableError` if those cannot be read, and `OSError`. What is read ahead of them causes no error.
     """
     needed = size if needed is None else min(needed, size)
-    data = _unless_unreadable(watched_read, os.pread, fd, size, position) or b""
+    data = _unless_unreadable(watched_read, fs.pread, fd, size, position) or b""
     while len(data) < needed:  # Linux returns what lies before an unreadable page, and fails the next read
-        more = _unless_unreadable(watched_read, os.pread, fd, needed - len(data), position + len(data))
+        more = _unless_unreadable(watched_read, fs.pread, fd, needed - len(data), position + len(data))
         if more is None:
             raise UnreadableError(f"the disk cannot read {path_of(fd)} after position {position + len(data)}")
         if not more:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import errno
+import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import TypeVar
 
 from odradek.platform.disk import watched, watched_close
-from odradek.platform.files import os
+from odradek.platform.files import fs
 from odradek.timer.traced_lock import TracedLock
 
 T = TypeVar("T")
@@ -27,7 +28,7 @@ def keep_spares(count: int) -> None:
         while len(_spares) > count:
             os.close(_spares.pop())
         while len(_spares) < count:
-            _spares.append(os.open(os.devnull, os.O_RDONLY))
+            _spares.append(fs.open(os.devnull, os.O_RDONLY))
 
 
 def with_spare(work: Callable[[], T]) -> T:
@@ -45,7 +46,7 @@ def with_spare(work: Callable[[], T]) -> T:
 
 def open_with_spare(path: str | os.PathLike[str], flags: int) -> int:
     """`os.open` by `with_spare`."""
-    return with_spare(lambda: watched(os.open, path, flags, 0o644))
+    return with_spare(lambda: watched(fs.open, path, flags, 0o644))
 
 
 @contextmanager

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import zlib
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
@@ -22,7 +23,7 @@ from odradek.log.records.stored_checks import shows_compaction
 from odradek.log.segments.batch_scan import UNREADABLE, BatchScan, Broken, EpochAt, Intact
 from odradek.log.segments.file_records import MAX_FILE_SIZE
 from odradek.platform.disk import watched, watched_read
-from odradek.platform.files import OPENER, os, read_bytes
+from odradek.platform.files import OPENER, fs, read_bytes
 
 ReadAt = Callable[[int, int, int], bytes]
 """As `os.pread`."""
@@ -77,7 +78,7 @@ class SegmentCheck:
         self.seal = Seal(0, expected.offsets.stop, 0, -1)
         """Of the files as they are once `rebuilt` is stored."""
         self._directory = directory
-        self._read_at = read_at or partial(watched_read, os.pread)
+        self._read_at = read_at or partial(watched_read, fs.pread)
 
     @property
     def has_wrong_aborts(self) -> bool:

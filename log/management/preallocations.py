@@ -5,6 +5,7 @@ They can be as large as the file. Truncating a file to its own size releases the
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
@@ -15,7 +16,7 @@ from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.segments.segment import LogSegment
 from odradek.platform.disk import watched
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 _BLOCK_BYTES: Final = 512
 _SLACK_BYTES, _SLACK_PART = 32 << 10, 512
@@ -79,5 +80,5 @@ def _excess(segment: LogSegment) -> int:
 def _truncate_to_own_size(path: str) -> None:
     """Retention and compaction may go by the time of the last change, so that stays."""
     found = watched(os.stat, path)
-    watched(os.truncate, path, found.st_size)
+    watched(fs.truncate, path, found.st_size)
     watched(partial(os.utime, ns=(found.st_atime_ns, found.st_mtime_ns)), path)

@@ -12,6 +12,7 @@ from __future__ import annotations
 import errno
 import logging
 import mmap
+import os
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from threading import Lock
@@ -27,7 +28,7 @@ from odradek.log.partition.local.local_log import LogEnvironment
 from odradek.log.segments.batch_scan import Intact
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import watched, watched_read
-from odradek.platform.files import os
+from odradek.platform.files import fs
 from odradek.platform.page_cache import is_cached
 from odradek.timer.metrics import Metrics
 from odradek.timer.worker import Worker, Workers
@@ -301,11 +302,11 @@ class Scrubber:
 def read_sparing_cache(fd: int, size: int, position: int) -> bytes:
     """`os.pread` that leaves the page cache as it was: what it had to read from the disk is dropped again."""
     if not hasattr(os, "posix_fadvise"):  # macOS
-        return watched_read(os.pread, fd, size, position)
+        return watched_read(fs.pread, fd, size, position)
     # No readahead, which would pass for somebody else's pages.
     watched(os.posix_fadvise, fd, 0, 0, os.POSIX_FADV_RANDOM)
     was_cached = is_cached(fd, position + size - 1, 1)
-    data = watched_read(os.pread, fd, size, position)
+    data = watched_read(fs.pread, fd, size, position)
     if not was_cached:
         start = position - position % mmap.PAGESIZE  # only whole pages are dropped
         watched(

@@ -11,6 +11,7 @@ The functions raise `OSError`, and those for a move `StorageError`.
 from __future__ import annotations
 
 import logging
+import os
 from collections.abc import Collection, Iterator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
@@ -30,7 +31,7 @@ from odradek.log.segments.batch_scan import BatchScan, Broken
 from odradek.log.segments.file_records import FileRecords
 from odradek.log.segments.salvage import SALVAGED_SUFFIX, salvaged_names
 from odradek.platform.disk import full_sync, watched, watched_read
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 logger = logging.getLogger("log.files.salvage")
 
@@ -118,7 +119,7 @@ def _write_part(target: PartitionLog, name: str, data: bytes, *, is_last: bool) 
         if not is_last:
             return
         full_sync(fd)
-    watched(os.rename, path + _UNFINISHED, path)
+    watched(fs.rename, path + _UNFINISHED, path)
     fsync_directory(target.directory)
 
 
@@ -126,7 +127,7 @@ def _read_part(log: PartitionLog, name: str, position: int, size: int) -> bytes:
     """Empty if the file has been removed, and with zeros for what the disk cannot read."""
     with suppress(FileNotFoundError), opened_with_spare(os.path.join(log.directory, name), os.O_RDONLY) as fd:
         size = max(0, min(size, watched(os.fstat, fd).st_size - position))
-        return read_around(partial(watched_read, os.pread, fd), size, position, tries_all=True)[0]
+        return read_around(partial(watched_read, fs.pread, fd), size, position, tries_all=True)[0]
     return b""
 
 
@@ -139,7 +140,7 @@ def superseding(log: PartitionLog) -> Iterator[None]:
         for name in sorted(set(salvaged_names(log.directory)) - earlier):
             target = name.removesuffix(SALVAGED_SUFFIX) + _SUPERSEDED
             if target not in earlier:
-                watched(os.rename, os.path.join(log.directory, name), os.path.join(log.directory, target))
+                watched(fs.rename, os.path.join(log.directory, name), os.path.join(log.directory, target))
         recount_set_aside(log)
 
 

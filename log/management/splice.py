@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import errno
 import logging
+import os
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, suppress
@@ -53,7 +54,7 @@ from odradek.log.segments.file_records import parse_batch
 from odradek.log.segments.salvage import salvage_range
 from odradek.log.segments.segment import LogSegment, delete_segment_files
 from odradek.platform.disk import watched
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 logger = logging.getLogger("log.management.repair")
 
@@ -198,7 +199,7 @@ class Splice:
             raise LogChangedError(f"{log.topic_partition} has changed during its repair")
 
     def _check_space(self, copied: Iterable[LogSegment], more: int = 0) -> None:
-        space, needed = watched(os.statvfs, self._log.parent_dir), sum(each.size for each in copied) + more
+        space, needed = watched(fs.statvfs, self._log.parent_dir), sum(each.size for each in copied) + more
         needed += int(self._log.env.disks.reserves.space(self._log.parent_dir).reserve * Claim.REWRITE.value)
         if space.f_bavail * space.f_frsize < needed:  # a full disk would take the other partitions offline
             raise OSError(errno.ENOSPC, f"the repair needs {needed} bytes of free space", self._log.parent_dir)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from functools import partial
 
@@ -17,7 +18,7 @@ from odradek.log.partition.start.value import Stored
 from odradek.log.partition.state import LogBase
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import watched
-from odradek.platform.files import os, retry_whole
+from odradek.platform.files import fs, retry_whole
 
 _BITS_OF_CHARACTER = 6
 
@@ -227,7 +228,7 @@ class LogDurability(LogBase):
             if new != self.directory:
                 if IS_WINDOWS:
                     self.env.bound.close_within(self.directory)
-                watched(os.rename, self.directory, new)
+                watched(fs.rename, self.directory, new)
                 fsync_directory(self.parent_dir)
                 self.local.renamed(new)
                 self.producers.update_directory(new)

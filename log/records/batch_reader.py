@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 
 from odradek.log.errors import CorruptRecordError
 from odradek.log.records.batch import MIN_SIZE_FOR_MAGIC, RecordBatch, peek
 from odradek.log.records.old_formats import LegacyBatch, iter_entries
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 READ_SIZE = 1 << 20
 
@@ -24,7 +25,7 @@ def read_batches(
         end = os.fstat(fd).st_size
     position, need = start, MIN_SIZE_FOR_MAGIC
     while need <= end - position:
-        chunk, chunk_start = os.pread(fd, min(max(read_size, need), end - position), position), position
+        chunk, chunk_start = fs.pread(fd, min(max(read_size, need), end - position), position), position
         if len(chunk) < need:
             return
         try:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import os
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -61,7 +62,7 @@ from odradek.log.segments.segment import LogSegment, SegmentOffsetOverflowError
 from odradek.log.segments.split import split_overflowed_segment
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import watched
-from odradek.platform.files import os
+from odradek.platform.files import fs
 from odradek.timer.sharing import shared
 
 logger = logging.getLogger("log.management.loader")
@@ -287,7 +288,7 @@ class _Loader:
                     unlink_if_exists(self._in_dir(name))
         for name in swaps:
             if watched(os.path.exists, self._in_dir(name)):
-                watched(os.replace, self._in_dir(name), self._in_dir(name.removesuffix(SWAP_SUFFIX)))
+                watched(fs.replace, self._in_dir(name), self._in_dir(name.removesuffix(SWAP_SUFFIX)))
 
     def _swap_end(self, base_offset: int) -> int:
         records = FileRecords(offset_file(self.directory, base_offset, LOG_SUFFIX) + SWAP_SUFFIX)

@@ -6,11 +6,13 @@ check, so a crash during the rebuild could make aborted records visible. All fun
 
 from __future__ import annotations
 
+import os
+
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.handles import unlink_if_exists
 from odradek.log.files.names import DELETED_SUFFIX, INDEX_SUFFIX, is_of_segment, offset_file, offset_of
 from odradek.platform.disk import watched, watched_close
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 # Kafka and earlier releases remove `.deleted` files when they start.
 _SUFFIX = ".rebuild" + DELETED_SUFFIX
@@ -18,7 +20,7 @@ _SUFFIX = ".rebuild" + DELETED_SUFFIX
 
 def begin_rebuild(directory: str, base_offset: int) -> None:
     """Call this before any index of the segment is created or changed."""
-    watched_close(watched(os.open, offset_file(directory, base_offset, _SUFFIX), os.O_WRONLY | os.O_CREAT, 0o666))
+    watched_close(watched(fs.open, offset_file(directory, base_offset, _SUFFIX), os.O_WRONLY | os.O_CREAT, 0o666))
     fsync_directory(directory)
 
 

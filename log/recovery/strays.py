@@ -6,6 +6,7 @@ A stray is never opened as a log: recovery would truncate it by checkpoints that
 from __future__ import annotations
 
 import logging
+import os
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, suppress
@@ -33,7 +34,7 @@ from odradek.log.records.batch import RecordBatch
 from odradek.log.segments.file_records import FileRecords, parse_batch
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform import IS_WINDOWS
-from odradek.platform.files import HeldError, os, waiting_at_most
+from odradek.platform.files import HeldError, fs, waiting_at_most
 from odradek.timer.chance import Chance
 
 logger = logging.getLogger("log.management.strays")
@@ -117,10 +118,10 @@ def apply_rename(directory: str, name: str) -> None:
     parent = os.path.dirname(directory)
     try:
         with waiting_at_most(PATIENCE_MS):
-            os.rename(directory, os.path.join(parent, name))
+            fs.rename(directory, os.path.join(parent, name))
     except HeldError as error:
         logger.warning("%s; the broker will start once its files are closed", error)
-        os.rename(directory, os.path.join(parent, name))
+        fs.rename(directory, os.path.join(parent, name))
     fsync_directory(parent)
     if not name.endswith(DirectoryKind.DELETE):
         logger.warning("renamed %s to %s to preserve the partition's records", directory, name)

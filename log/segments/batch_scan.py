@@ -28,7 +28,7 @@ from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import iter_keys
 from odradek.log.segments.file_records import FileRecords
 from odradek.platform.disk import watched_read
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 READ_BYTES = 1 << 18
 LARGE_BYTES = 8 << 20
@@ -205,7 +205,7 @@ def intact_in(records: FileRecords, base_offset: int) -> Iterator[Intact]:
     """The intact batches of a segment's file. Raises `OSError`."""
     file = records.open()
     scan = BatchScan(
-        lambda size, at: watched_read(os.pread, file.fd, size, at), records.size, range(base_offset, MAX_INT64)
+        lambda size, at: watched_read(fs.pread, file.fd, size, at), records.size, range(base_offset, MAX_INT64)
     )
     return (found for found in scan if isinstance(found, Intact))
 

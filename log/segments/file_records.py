@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import builtins
 import contextlib
+import os
 from collections.abc import Callable, Iterator
 from struct import Struct
 from typing import ClassVar, NamedTuple
@@ -22,7 +23,7 @@ from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.segments.header_checks import FIELDS, check_batches
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import full_sync, watched, watched_read
-from odradek.platform.files import os
+from odradek.platform.files import fs
 from odradek.timer.traced_lock import TracedLock
 
 LOG_OVERHEAD = 12
@@ -78,7 +79,7 @@ class FileRecords(MovableFile):
             self.size = watched(os.fstat, file.fd).st_size
             self.unused = self.size == 0
             if preallocate and self.size == 0:
-                watched(os.ftruncate, file.fd, preallocate)
+                watched(fs.ftruncate, file.fd, preallocate)
         else:
             self.size = watched(os.stat, path).st_size
         if self.size > MAX_FILE_SIZE:
@@ -110,7 +111,7 @@ class FileRecords(MovableFile):
         """Forget what was appended behind `size`, after a failure; the disk may be beyond help, so never raises."""
         self.size = size
         with contextlib.suppress(OSError):
-            watched(os.truncate, self.path, size)
+            watched(fs.truncate, self.path, size)
 
     def truncate(self, size: int) -> int:
         """Cut the file to `size` bytes; returns the bytes cut. Raises `ValueError` if `size` is beyond the end."""
@@ -120,7 +121,7 @@ class FileRecords(MovableFile):
         if size < watched(os.stat, self.path).st_size:
             self.dirty = True
             file = self.open()
-            watched(os.ftruncate, file.fd, size)
+            watched(fs.ftruncate, file.fd, size)
         self.size = size
         return cut
 
@@ -129,7 +130,7 @@ class FileRecords(MovableFile):
         file = self.open()
         if watched(os.fstat, file.fd).st_size > self.size:
             self.dirty = True
-            watched(os.ftruncate, file.fd, self.size)
+            watched(fs.ftruncate, file.fd, self.size)
 
     def flush(self) -> bool:
         """fsync, if there is need to; returns whether there was."""
@@ -269,7 +270,7 @@ class FileRecords(MovableFile):
         file = OpenFile(open_within(self._bound, self, self.path, os.O_RDWR | os.O_CREAT))
         if is_lost and old is not None:
             for position in range(0, self.size, _READ_BYTES):
-                pwrite_fully(file.fd, watched_read(os.pread, old.fd, _READ_BYTES, position), position)
+                pwrite_fully(file.fd, watched_read(fs.pread, old.fd, _READ_BYTES, position), position)
             full_sync(file.fd)
         self.close()
 

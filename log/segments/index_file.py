@@ -12,6 +12,7 @@ A torn or wrong index is found here and built anew in `log/recovery/`.
 from __future__ import annotations
 
 import mmap
+import os
 from contextlib import suppress
 from functools import lru_cache, partial
 from typing import ClassVar, cast
@@ -21,7 +22,7 @@ from odradek.log.files.handles import MovableFile, pread_fully, pwrite_fully, un
 from odradek.log.files.open_file_bound import OpenFileBound, open_within, with_descriptor
 from odradek.log.files.read_errors import read_at
 from odradek.platform.disk import full_sync, watched, watched_close
-from odradek.platform.files import os
+from odradek.platform.files import fs
 from odradek.timer.traced_lock import TracedLock
 
 WARM_BYTES = 8192
@@ -96,14 +97,14 @@ class IndexFile(MovableFile):
                 # Not dirty by this: a start notices a tail that was not cut after all, and rebuilds the index.
                 self._unmap()
                 if self._fd >= 0:
-                    watched(os.ftruncate, self._fd, size)
+                    watched(fs.ftruncate, self._fd, size)
                 else:
                     # Most logs that a start opens are not written to soon: no descriptor is kept for them.
                     try:
-                        watched(os.truncate, self.path, size)
+                        watched(fs.truncate, self.path, size)
                     except FileNotFoundError:  # its entries are zeros until the scrub rebuilds them
                         watched_close(self._open(os.O_RDWR | os.O_CREAT))
-                        watched(os.truncate, self.path, size)
+                        watched(fs.truncate, self.path, size)
                 self._length = size
 
     def grow_to_maximum(self) -> None:
@@ -244,8 +245,8 @@ class IndexFile(MovableFile):
             self._dirty = True
             self._unmap()
             self._open_for_writing()
-            watched(os.ftruncate, self._fd, start)
-            watched(os.ftruncate, self._fd, self._length)
+            watched(fs.ftruncate, self._fd, start)
+            watched(fs.ftruncate, self._fd, self._length)
             self.entries = entries
 
     def _require_room(self) -> None:
@@ -267,7 +268,7 @@ class IndexFile(MovableFile):
         size, _ = self._sizes(self.max_size)
         fd = self._open(os.O_RDWR | os.O_CREAT)
         try:
-            watched(os.ftruncate, fd, size)
+            watched(fs.ftruncate, fd, size)
         finally:
             watched_close(fd)
         self._length = size
@@ -338,7 +339,7 @@ class GrowingIndexFile(IndexFile):
             self._dirty = True
             self._unmap()
             self._open_for_writing()
-            watched(os.ftruncate, self._fd, entries * self.ENTRY_SIZE)
+            watched(fs.ftruncate, self._fd, entries * self.ENTRY_SIZE)
             self.entries, self._length = entries, entries * self.ENTRY_SIZE
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import itertools
 import logging
+import os
 import re
 from pathlib import Path
 
@@ -17,7 +18,7 @@ from odradek.log.records.batch import LOG_OVERHEAD
 from odradek.log.segments.file_records import FileRecords
 from odradek.log.segments.split import copy_range
 from odradek.platform.disk import watched, watched_read
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 logger = logging.getLogger("log.files.salvage")
 
@@ -47,16 +48,16 @@ def _unused_path(segment: str, committed: range) -> str:
 def salvage_file(segment: str, committed: range) -> None:
     """Rename the `.log` file at this path. The caller syncs the directory."""
     target = _unused_path(segment, committed)
-    watched(os.rename, segment, target)
+    watched(fs.rename, segment, target)
     logger.warning("removed %s from the log and saved it as %s", segment, target)
 
 
 def is_torn_write(records: FileRecords, position: int, max_batch_bytes: int) -> bool:
     """Whether the file has at most one batch from `position` on, followed by nothing but zeros."""
     file = records.open()
-    length = int.from_bytes(watched_read(os.pread, file.fd, LOG_OVERHEAD, position)[8:])
+    length = int.from_bytes(watched_read(fs.pread, file.fd, LOG_OVERHEAD, position)[8:])
     end = position + LOG_OVERHEAD + (length if length <= max_batch_bytes else 0)
-    chunks = (watched_read(os.pread, file.fd, _READ_BYTES, at) for at in range(end, records.size, _READ_BYTES))
+    chunks = (watched_read(fs.pread, file.fd, _READ_BYTES, at) for at in range(end, records.size, _READ_BYTES))
     return all(chunk == bytes(len(chunk)) for chunk in chunks)
 
 

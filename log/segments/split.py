@@ -6,6 +6,7 @@ the cleaner's swap protocol, so that a crash at any step loses nothing.
 
 from __future__ import annotations
 
+import os
 from functools import partial
 
 from odradek.log.files.checkpoint import fsync_directory
@@ -14,7 +15,7 @@ from odradek.log.files.names import CLEANED_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, off
 from odradek.log.files.read_errors import read_around
 from odradek.log.segments.file_records import FileRecords
 from odradek.platform.disk import full_sync, watched, watched_close, watched_read
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 MAX_RELATIVE_OFFSET = 0x7FFFFFFF
 _COPY_BYTES = 1 << 20
@@ -32,7 +33,7 @@ def split_overflowed_segment(directory: str, base_offset: int) -> list[int]:
     fsync_directory(directory)
     for base, _, _ in reversed(parts):
         path = offset_file(directory, base, LOG_SUFFIX)
-        watched(os.replace, path + CLEANED_SUFFIX, path + SWAP_SUFFIX)
+        watched(fs.replace, path + CLEANED_SUFFIX, path + SWAP_SUFFIX)
     fsync_directory(directory)
     source.close()
     return [base for base, _, _ in parts]
@@ -53,13 +54,13 @@ def _parts(source: FileRecords, base_offset: int) -> list[tuple[int, int, int]]:
 
 def copy_range(source: FileRecords, start: int, end: int, path: str) -> None:
     """Write the bytes from `start` to `end` to the file `path` and sync it; zeros if unreadable. Raises `OSError`."""
-    fd = watched(os.open, path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
+    fd = watched(fs.open, path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
     try:
         position = start
         while position < end:
             file = source.open()  # Held: the descriptor closes with its last reference.
             data, _ = read_around(
-                partial(watched_read, os.pread, file.fd), min(_COPY_BYTES, end - position), position, tries_all=True
+                partial(watched_read, fs.pread, file.fd), min(_COPY_BYTES, end - position), position, tries_all=True
             )
             if not data:  # the file has lost its end
                 break

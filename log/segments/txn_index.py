@@ -9,6 +9,7 @@ The format has no checksum. The file's checksums are therefore kept in memory, a
 
 from __future__ import annotations
 
+import os
 import struct
 import zlib
 from bisect import bisect_left
@@ -21,7 +22,7 @@ from odradek.log.files.handles import MovableFile, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within
 from odradek.log.files.read_errors import read_at
 from odradek.platform.disk import full_sync, watched
-from odradek.platform.files import os
+from odradek.platform.files import fs
 from odradek.timer.traced_lock import TracedLock
 
 ENTRY = struct.Struct(">hqqqq")
@@ -86,9 +87,9 @@ class TransactionIndex(MovableFile):
             self._dirty = True
             # A partial entry, left by a crash, is overwritten.
             end = self._size
-            written = watched(os.pwrite, file.fd, bytes(data), end)
+            written = watched(fs.pwrite, file.fd, bytes(data), end)
             if written < len(data):
-                watched(os.ftruncate, file.fd, end)
+                watched(fs.ftruncate, file.fd, end)
                 raise OSError(f"{self.path}: only {written} of {len(data)} bytes could be written")
             self._last_offset = last
             self._size += len(data)
@@ -242,7 +243,7 @@ class TransactionIndex(MovableFile):
 
     def _cut(self, size: int) -> None:
         self._dirty = True
-        watched(os.truncate, self.path, size)
+        watched(fs.truncate, self.path, size)
         self.reopen()
 
 

@@ -6,13 +6,14 @@ It imports nothing of `log`, so that `network` and `controller` may use it.
 from __future__ import annotations
 
 import errno
+import os
 import sys
 import threading
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from typing import Any, TypeVar
 
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 if sys.platform != "win32":
     import fcntl
@@ -77,7 +78,7 @@ def watched_close(fd: int) -> None:
 def read_through(fd: int, position: int, size: int) -> None:
     """Pull a range of a file into the page cache. Raises OSError."""
     end = position + size
-    while position < end and (count := watched_read(os.preadv, fd, [_SCRATCH[: end - position]], position)):
+    while position < end and (count := watched_read(fs.preadv, fd, [_SCRATCH[: end - position]], position)):
         position += count
 
 
@@ -86,7 +87,7 @@ def path_of(file: Any) -> str:
     if not isinstance(file, int):
         return os.path.abspath(os.fsdecode(file))
     if sys.platform == "win32":
-        return os.PATHS.get(file, "")
+        return fs.PATHS.get(file, "")
     try:
         if (get_path := getattr(fcntl, "F_GETPATH", None)) is not None:
             return os.fsdecode(fcntl.fcntl(file, get_path, bytes(_PATH_BYTES)).partition(b"\0")[0])
@@ -97,7 +98,7 @@ def path_of(file: Any) -> str:
 
 def full_sync(fd: int) -> None:
     """`fsync`. On macOS that leaves the data in the drive's cache, so `F_FULLFSYNC` follows. Raises OSError."""
-    watched(os.fsync, fd)
+    watched(fs.fsync, fd)
     if sys.platform != "win32" and (full := getattr(fcntl, "F_FULLFSYNC", None)) is not None:
         try:
             watched(fcntl.fcntl, fd, full)

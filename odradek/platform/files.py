@@ -1,11 +1,13 @@
 """Files and folders.
 
-A module that opens, renames or deletes files that others use takes `os` and `fcntl` from here. On POSIX they are the
-standard modules. On Windows they offer the same calls, and wait while another holder of a file refuses one.
+A module that opens, renames or deletes files that others use does it through `fs`, and locks them through `locks`.
+These offer the names in `windows/fs.py` and `windows/locks.py`. On Windows, a call of `fs` waits for as long as another
+holder of the file refuses it, unless it is within `waiting_at_most`. On POSIX, the calls are those of `os` and `fcntl`.
 """
 
 from __future__ import annotations
 
+import os
 import shutil
 import sys
 import tempfile
@@ -16,20 +18,19 @@ from pathlib import Path
 from odradek.platform.errors import HeldError
 
 __all__ = [
-    "OPENER", "HeldError", "discard_tree", "fcntl", "long_path", "os", "plain_path", "read_bytes",
+    "OPENER", "HeldError", "discard_tree", "fs", "locks", "long_path", "plain_path", "read_bytes",
     "refuses_rename", "remove_tree", "retry_whole", "temporary_directory", "waiting_at_most",
 ]  # fmt: skip
 
 if sys.platform == "win32":
-    from odradek.platform.windows import locks as fcntl
-    from odradek.platform.windows import os_calls as os
+    from odradek.platform.windows import fs, locks
     from odradek.platform.windows.holders import discard_tree, refuses_rename, remove_tree, retry_whole, waiting_at_most
     from odradek.platform.windows.paths import long_path, plain_path
 
-    OPENER: Callable[[str, int], int] | None = os.open
+    OPENER: Callable[[str, int], int] | None = fs.open
 else:
-    import fcntl
-    import os
+    import fcntl as locks
+    import os as fs
 
     OPENER: Callable[[str, int], int] | None = None
     """For the built-in `open`, so that the file may be renamed or deleted meanwhile."""

@@ -13,7 +13,7 @@ from odradek.cluster import Cluster, Fault, started
 from odradek.cluster.supervisor import Address, Connection
 from odradek.dev.unmocked import from_json, to_json
 from odradek.errors import ClusterError, InvalidFaultError
-from odradek.platform.files import fcntl
+from odradek.platform.files import locks
 
 _MAX_BYTES = 65_536
 
@@ -98,7 +98,7 @@ class SharedCluster(Cluster):
     @contextlib.contextmanager
     def _alone(self) -> Iterator[None]:
         with self._note.with_suffix(".lock").open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
+            locks.flock(lock, locks.LOCK_EX)
             yield
 
 

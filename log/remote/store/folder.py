@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import errno
 import hashlib
+import os
 import zlib
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -28,7 +29,7 @@ from odradek.log.remote.store.interface import (
 )
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import full_sync
-from odradek.platform.files import OPENER, fcntl, long_path, os, read_bytes
+from odradek.platform.files import OPENER, fs, locks, long_path, read_bytes
 from odradek.timer.clock import Clock, pause
 
 _OWN_FOLDER = ".odradek"
@@ -100,7 +101,7 @@ class FolderStore:
         with self._writing(keys[0]):
             for key, path in paths.items():
                 with self._locked(key), suppress(*_ABSENT):
-                    os.unlink(path)
+                    fs.unlink(path)
             for folder in {path.parent for path in paths.values()}:
                 _sync_if_possible(self._remove_empty(folder))
             self._check_root()
@@ -163,7 +164,7 @@ class FolderStore:
             if name.startswith(_TEMPORARY):
                 with suppress(FileNotFoundError, PermissionError), _claimed(self._own / name, 0) as fd:
                     if fd is not None:
-                        os.unlink(self._own / name)
+                        fs.unlink(self._own / name)
 
     @contextmanager
     def _temporary(self, data: bytes | bytearray | memoryview) -> Iterator[Path]:
@@ -174,13 +175,13 @@ class FolderStore:
                 if fd is None:
                     continue
                 try:
-                    os.ftruncate(fd, 0)
+                    fs.ftruncate(fd, 0)
                     write_fully(fd, memoryview(data))
                     full_sync(fd)
                     yield path
                 finally:
                     if _is_named(fd, path):
-                        os.unlink(path)
+                        fs.unlink(path)
                 return
         raise StoreError(f"{self} has {_MAX_WRITERS} writes in progress")
 
@@ -208,7 +209,7 @@ class FolderStore:
                     fsync_directory(folder)  # also if it existed: its creator may not have got that far
                     folder /= name
                 if IS_WINDOWS:
-                    os.replace(temporary, path)
+                    fs.replace(temporary, path)
                 else:
                     temporary.rename(path)
                 return
@@ -272,10 +273,10 @@ def _is_named(fd: int, path: Path) -> bool:
 @contextmanager
 def _claimed(path: Path, flags: int) -> Iterator[int | None]:
     """The locked file at `path`; None if another thread or process has it, or has just renamed or removed it."""
-    fd = os.open(path, os.O_RDWR | os.O_NOFOLLOW | flags, 0o666)
+    fd = fs.open(path, os.O_RDWR | fs.O_NOFOLLOW | flags, 0o666)
     try:
         try:
-            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            locks.flock(fd, locks.LOCK_EX | locks.LOCK_NB)
             is_ours = _is_named(fd, path)
         except BlockingIOError:
             is_ours = False

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import errno
+import os
 from collections import deque
 from typing import Any, Final, cast
 
 from odradek.network.protocol.file_range import FileRange, InMemory, is_file_range
 from odradek.network.server.connections.transport import Transport
 from odradek.platform.disk import watched_read
-from odradek.platform.files import os
+from odradek.platform.files import fs
 from odradek.platform.page_cache import is_cached
 
 # What became of a write.
@@ -26,7 +27,7 @@ _SMALL_TOTAL = 64 << 10
 _PROBE_BUFFERS = [bytearray(1)]
 _CANNOT_TELL = (errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL)
 
-_probe_supported = hasattr(os, "preadv") and hasattr(os, "RWF_NOWAIT")
+_probe_supported = hasattr(os, "RWF_NOWAIT")
 
 
 class ShortFile(OSError):
@@ -43,7 +44,7 @@ def in_page_cache(fd: int, position: int, size: int) -> bool:
         return is_cached(fd, position, size)
     try:
         for at in (position, position + size - 1):
-            watched_read(os.preadv, fd, _PROBE_BUFFERS, at, os.RWF_NOWAIT)
+            watched_read(fs.preadv, fd, _PROBE_BUFFERS, at, os.RWF_NOWAIT)
     except BlockingIOError:
         return False
     except OSError as error:
@@ -61,13 +62,13 @@ def read_cached(fd: int, position: int, size: int) -> bytearray | None:
     if not size:
         return buffer
     try:
-        count = watched_read(os.preadv, fd, [buffer], position, os.RWF_NOWAIT if _probe_supported else 0)
+        count = watched_read(fs.preadv, fd, [buffer], position, os.RWF_NOWAIT if _probe_supported else 0)
     except BlockingIOError:
         return None
     except OSError as error:
         if error.errno not in _CANNOT_TELL:
             return None  # the usual way will find it too
-        count = watched_read(os.preadv, fd, [buffer], position)
+        count = watched_read(fs.preadv, fd, [buffer], position)
     return buffer if count == size else None
 
 

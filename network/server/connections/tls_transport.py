@@ -16,7 +16,7 @@ import ssl
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 HANDSHAKE_BYTES: Final = 128 << 10
 """What a peer may send before the handshake is done; more ends it. A chain of certificates fits many times."""
@@ -227,7 +227,7 @@ class TlsTransport:
         """The file's bytes have to be read to be encrypted; the caller has seen to it that they are cached."""
         sent = 0
         while sent < count:
-            data = os.pread(fd, min(count - sent, _OFFER), position + sent)
+            data = fs.pread(fd, min(count - sent, _OFFER), position + sent)
             if not data:
                 break
             try:

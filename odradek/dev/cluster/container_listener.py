@@ -12,7 +12,6 @@ from pathlib import Path
 
 from odradek.client.errors import CommandError
 from odradek.dev.children.child import free_ports
-from odradek.platform.files import fcntl
 
 DOCKER = "docker"
 _LOOPBACK = "127.0.0.1"
@@ -75,6 +74,8 @@ def _docker_addresses() -> tuple[str, str]:
 
 
 def _bridge_address() -> str | None:
+    import fcntl  # only Linux comes here
+
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         try:
             return socket.inet_ntoa(fcntl.ioctl(probe, _SIOCGIFADDR, struct.pack("256s", _BRIDGE))[20:24])

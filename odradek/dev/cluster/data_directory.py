@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import re
 from pathlib import Path
 
 from odradek.client.errors import CommandError
 from odradek.dev.unmocked import random_hex
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 _BROKER = re.compile(r"broker-([0-9]+)")
 _PARTITION = re.compile(r".+-[0-9]+")
@@ -42,8 +43,8 @@ def refuse_to_open(directory: Path, protocol: str) -> None:
 def _probe(directory: Path) -> None:
     """On Windows, `tempfile` would take a denial for a name that is in use, and try other names for hours."""
     file = directory / f".probe-{random_hex(8)}"
-    os.close(os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL))
-    os.unlink(file)
+    os.close(fs.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL))
+    fs.unlink(file)
 
 
 def _brokers_needed(path: Path) -> int:

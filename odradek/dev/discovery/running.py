@@ -10,13 +10,14 @@ from __future__ import annotations
 
 import contextlib
 import json
+import os
 import tempfile
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from odradek.dev.polling import wait_until
-from odradek.platform.files import OPENER, discard_tree, fcntl, os
+from odradek.platform.files import OPENER, discard_tree, fs, locks
 from odradek.timer.clock import Clock
 
 TEMPORARY_PREFIX = "odradek-dev-"
@@ -63,7 +64,7 @@ def close_log(pid: int, *, failed: bool) -> None:
         if failed:
             log_file(pid).replace(notes_directory() / _FAILURE_LOG)
         else:
-            os.unlink(log_file(pid))
+            fs.unlink(log_file(pid))
             (notes_directory() / _FAILURE_LOG).unlink()
 
 
@@ -112,10 +113,10 @@ def noted(cluster: RunningCluster) -> Iterator[None]:
         # Written and locked under another name, so that nobody sees a note that is not locked yet.
         fresh = directory / f".{cluster.pid}.new"
         file = open(fresh, "w", opener=OPENER)  # noqa: SIM115 (for as long as the block)
-        fcntl.flock(file, fcntl.LOCK_EX)
+        locks.flock(file, locks.LOCK_EX)
         json.dump(asdict(cluster), file)
         file.flush()
-        os.rename(fresh, path)
+        fs.rename(fresh, path)
     except (OSError, RuntimeError):  # RuntimeError: no home directory
         yield
         return
@@ -123,7 +124,7 @@ def noted(cluster: RunningCluster) -> Iterator[None]:
         yield
     finally:
         with contextlib.suppress(OSError):
-            os.unlink(path)
+            fs.unlink(path)
             _stop_file(cluster.pid).unlink(missing_ok=True)
         file.close()
 
@@ -141,7 +142,7 @@ def running_clusters() -> list[RunningCluster]:
             if _is_locked(file.fileno()):
                 found.append(cluster)
                 continue
-            os.unlink(path)
+            fs.unlink(path)
             _remove_temporary(cluster.temporary)
             for suffix in (".log", ".stop"):
                 path.with_suffix(suffix).unlink(missing_ok=True)
@@ -156,7 +157,7 @@ def _age(path: Path) -> float:
 
 def _is_locked(fd: int) -> bool:
     try:
-        fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        locks.flock(fd, locks.LOCK_SH | locks.LOCK_NB)
     except BlockingIOError:
         return True
     return False

@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 
 from odradek.dev.faults.kinds import BY_EVENT, DEFAULT, DELIVERY_FAILED, FAMILIES, Family, Kind, is_all_spared, names_in
 from odradek.dev.faults.rules import CHAOS, DRAWN, UNUSED, RuleFile
-from odradek.platform.files import os
+from odradek.platform.files import fs
 from odradek.timer.chance import SeededChance
 
 logger = logging.getLogger("dev.faults")
@@ -125,16 +125,16 @@ class ChaosFile:
     def begin(self, run: Run) -> None:
         with self._rules.locked() as armed:
             self._replace(run)
-            os.pwrite(armed, b"\1", UNUSED)
-            os.pwrite(armed, bytes([not is_all_spared(run.chosen, run.spared)]), CHAOS)
+            fs.pwrite(armed, b"\1", UNUSED)
+            fs.pwrite(armed, bytes([not is_all_spared(run.chosen, run.spared)]), CHAOS)
 
     def end(self) -> dict[str, Any]:
         """Return what has fired, whether any request came, and for each family whether the test did what it needs."""
         with self._rules.locked() as armed:
-            os.pwrite(armed, b"\0", CHAOS)
+            fs.pwrite(armed, b"\0", CHAOS)
             run = self._replace(_idle())
-            has_requests = os.pread(armed, 1, UNUSED) == b"\0"
-            os.pwrite(armed, b"\0", UNUSED)
+            has_requests = fs.pread(armed, 1, UNUSED) == b"\0"
+            fs.pwrite(armed, b"\0", UNUSED)
         chances = {each.name: each.name in run.seen for each in FAMILIES}
         return {"fired": run.fired, "has_requests": has_requests, "chances": chances}
 

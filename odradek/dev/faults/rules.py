@@ -22,7 +22,7 @@ from odradek.dev.faults.parts import SELECTORS, selectors_of
 from odradek.network.protocol.api import API, ApiKey, ApiSpec
 from odradek.network.protocol.errors import ErrorCode
 from odradek.platform import IS_WINDOWS
-from odradek.platform.files import fcntl, os, read_bytes
+from odradek.platform.files import fs, locks, read_bytes
 
 MAX_RULES: Final = 1_000
 MAX_DELAY_S: Final = 3_600
@@ -169,7 +169,7 @@ class RuleFile:
     def note_use(self) -> None:
         """Clear the byte at `UNUSED`. This takes no lock, so a broker's event loop may call it."""
         with self._armed.open("r+b") as file:
-            os.pwrite(file.fileno(), b"\0", UNUSED)
+            fs.pwrite(file.fileno(), b"\0", UNUSED)
 
     def rules(self) -> list[Rule]:
         """Those that have not been removed, the oldest first.
@@ -184,7 +184,7 @@ class RuleFile:
     def locked(self) -> Iterator[int]:
         """Keep all others from changing the rules."""
         with self._armed.open("r+b") as file:
-            fcntl.flock(file, fcntl.LOCK_EX)
+            locks.flock(file, locks.LOCK_EX)
             yield file.fileno()
 
     @contextlib.contextmanager
@@ -200,10 +200,10 @@ class RuleFile:
                     rules[index] = replace(rule, id=last_id)
             fresh = self._rules.with_suffix(".new")
             fresh.write_text(json.dumps({"last_id": last_id, "rules": [asdict(each) for each in rules]}))
-            os.replace(fresh, self._rules)
+            fs.replace(fresh, self._rules)
             keys: set[int] = {CLIENT_APIS[each.api].key for each in rules if each.is_active and each.api != REGISTRY}
             keys |= {STREAMS for each in rules if each.event}
-            os.pwrite(armed, bytes(key in keys for key in range(CHAOS)), 0)
+            fs.pwrite(armed, bytes(key in keys for key in range(CHAOS)), 0)
 
     def add(self, rule: Rule) -> Rule:
         """Every broker applies it when this returns. Raises CommandError."""

@@ -1,4 +1,4 @@
-"""Stands in for `fcntl`: advisory locks of whole files, which end with their descriptor or process.
+"""Advisory locks of whole files, which end with their descriptor or process.
 
 A lock of Windows also blocks reads and writes, so it covers one byte far beyond the end of any file.
 """
@@ -17,7 +17,7 @@ import win32file
 import winerror
 
 from odradek.platform.windows.errors import checked
-from odradek.platform.windows.os_calls import at
+from odradek.platform.windows.fs import at
 
 LOCK_SH, LOCK_EX, LOCK_NB = 0, win32con.LOCKFILE_EXCLUSIVE_LOCK, win32con.LOCKFILE_FAIL_IMMEDIATELY
 _POSITION = 1 << 62

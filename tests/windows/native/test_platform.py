@@ -1,7 +1,7 @@
 """The calls of `odradek.platform` behave as those of POSIX."""
 
 import contextlib
-import os as real_os
+import os
 import selectors
 import signal
 import socket
@@ -15,7 +15,7 @@ import pytest
 from support import eventually, have_ended, hold, python
 
 from odradek.platform import processes
-from odradek.platform.files import HeldError, fcntl, long_path, os, plain_path, waiting_at_most
+from odradek.platform.files import HeldError, fs, locks, long_path, plain_path, waiting_at_most
 from odradek.platform.sockets import Selector
 
 BYTES = b"a\r\nb\n\x1a\x00c"
@@ -23,43 +23,43 @@ BYTES = b"a\r\nb\n\x1a\x00c"
 
 @pytest.fixture
 def file(tmp_path):
-    fd = os.open(path := tmp_path / "file", os.O_RDWR | os.O_CREAT | os.O_EXCL)
+    fd = fs.open(path := tmp_path / "file", os.O_RDWR | os.O_CREAT | os.O_EXCL)
     yield path, fd
     os.close(fd)
 
 
 def test_bytes_are_written_and_read_at_their_positions(file):
     path, fd = file
-    assert os.write(fd, BYTES) == os.pwrite(fd, memoryview(BYTES), 10) == 8
-    assert path.read_bytes() == os.pread(fd, 100, 0) == BYTES + b"\0\0" + BYTES
-    assert os.pread(fd, 100, 18) == os.pread(fd, 100, 1 << 33) == os.pread(fd, 0, 1) == b""
-    os.ftruncate(fd, 3)
+    assert os.write(fd, BYTES) == fs.pwrite(fd, memoryview(BYTES), 10) == 8
+    assert path.read_bytes() == fs.pread(fd, 100, 0) == BYTES + b"\0\0" + BYTES
+    assert fs.pread(fd, 100, 18) == fs.pread(fd, 100, 1 << 33) == fs.pread(fd, 0, 1) == b""
+    fs.ftruncate(fd, 3)
     assert path.read_bytes() == b"a\r\n"
 
 
 def test_errors_are_those_of_the_standard_library(file, tmp_path):
     with pytest.raises(FileNotFoundError, match="missing"):
-        os.open(tmp_path / "missing", os.O_RDONLY)
+        fs.open(tmp_path / "missing", os.O_RDONLY)
     with pytest.raises(FileExistsError):
-        os.open(file[0], os.O_WRONLY | os.O_CREAT | os.O_EXCL)
+        fs.open(file[0], os.O_WRONLY | os.O_CREAT | os.O_EXCL)
     with pytest.raises(FileNotFoundError):
-        os.unlink(tmp_path / "missing")
+        fs.unlink(tmp_path / "missing")
     with pytest.raises(PermissionError):  # no holder is the reason, so the wait ends
-        os.open(tmp_path, os.O_RDWR)
+        fs.open(tmp_path, os.O_RDWR)
 
 
 def test_a_file_that_is_only_read_can_be_synced(file):
-    fd = os.open(file[0], os.O_RDONLY)
-    os.fsync(fd)
+    fd = fs.open(file[0], os.O_RDONLY)
+    fs.fsync(fd)
     os.close(fd)
 
 
 def test_the_name_of_an_open_file_is_free_once_it_is_deleted(file):
     path, fd = file
-    os.pwrite(fd, b"old", 0)
-    os.unlink(path)
-    os.close(os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL))
-    assert (path.read_bytes(), os.pread(fd, 3, 0)) == (b"", b"old")
+    fs.pwrite(fd, b"old", 0)
+    fs.unlink(path)
+    os.close(fs.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL))
+    assert (path.read_bytes(), fs.pread(fd, 3, 0)) == (b"", b"old")
 
 
 @pytest.mark.parametrize("held", ["source", "target"])
@@ -68,24 +68,24 @@ def test_a_rename_outwaits_its_holder(tmp_path, held):
         (tmp_path / name).write_text(name)
     with hold(tmp_path / held) as handle:
         with waiting_at_most(50), pytest.raises(HeldError, match="is in use"):
-            os.replace(tmp_path / "source", tmp_path / "target")
+            fs.replace(tmp_path / "source", tmp_path / "target")
         threading.Timer(3, handle.Close).start()  # longer than an error without a holder is doubted
-        os.replace(tmp_path / "source", tmp_path / "target")
+        fs.replace(tmp_path / "source", tmp_path / "target")
     assert [each.read_text() for each in tmp_path.iterdir()] == ["source"]
 
 
 def test_a_rename_takes_the_name_of_an_open_file_but_not_before_its_source_is_free(file, tmp_path):
     target, fd = file
-    os.pwrite(fd, b"old", 0)
+    fs.pwrite(fd, b"old", 0)
     (source := tmp_path / "source").write_bytes(b"new")
     with waiting_at_most(50):
         with pytest.raises(HeldError):
-            os.replace(source, target)
+            fs.replace(source, target)
         with hold(source), pytest.raises(HeldError):
-            os.rename(source, target)
+            fs.rename(source, target)
         assert target.read_bytes() == b"old"
-        os.rename(source, target)
-    assert (target.read_bytes(), os.pread(fd, 3, 0)) == (b"new", b"old")
+        fs.rename(source, target)
+    assert (target.read_bytes(), fs.pread(fd, 3, 0)) == (b"new", b"old")
 
 
 def test_the_name_of_a_mapped_file_is_free_once_it_is_deleted(tmp_path, monkeypatch):
@@ -94,8 +94,8 @@ def test_the_name_of_a_mapped_file_is_free_once_it_is_deleted(tmp_path, monkeypa
 
     (path := tmp_path / "mapped").touch()
     with monkeypatch.context() as patch:
-        patch.setattr(real_os, "unlink", refuse)
-        os.unlink(path)
+        patch.setattr(os, "unlink", refuse)
+        fs.unlink(path)
     assert [each.suffix for each in tmp_path.iterdir()] == [".deleted"]
 
 
@@ -113,18 +113,18 @@ with waiting_at_most(10_000):
     assert python(program, directory=tmp_path).endswith(
         "held-0 is in use; the broker will start once its files are closed"
     )
-    assert real_os.listdir(tmp_path) == ["held-0.1-delete"]
+    assert os.listdir(tmp_path) == ["held-0.1-delete"]
 
 
 def test_a_lock_excludes_others_but_lets_them_read(tmp_path):
     (path := tmp_path / "lock").write_text("note")
     with path.open() as other:
         with path.open("r+") as owner:
-            fcntl.flock(owner, fcntl.LOCK_EX)
+            locks.flock(owner, locks.LOCK_EX)
             with pytest.raises(BlockingIOError):
-                fcntl.flock(other, fcntl.LOCK_SH | fcntl.LOCK_NB)
+                locks.flock(other, locks.LOCK_SH | locks.LOCK_NB)
             assert other.read() == "note"
-        fcntl.flock(other, fcntl.LOCK_EX)
+        locks.flock(other, locks.LOCK_EX)
 
 
 @pytest.mark.parametrize("plain", [r"C:\a b\c", r"\\server\share\c"])
@@ -150,7 +150,7 @@ def test_a_channel_admits_only_the_holder_of_its_token(monkeypatch):
         with socket.create_connection(("127.0.0.1", int(channel.name))) as stranger:
             stranger.sendall(bytes(16))
             assert channel.connection(0.5) is None
-        monkeypatch.setattr(real_os, "environ", dict(channel.environment))
+        monkeypatch.setattr(os, "environ", dict(channel.environment))
         with processes.open_channel(channel.name) as child:
             channel.connection(5).sendall(b"x")
             assert child.recv(1) == b"x"
@@ -176,7 +176,7 @@ def test_a_channel_outlasts_a_caller_that_resets_its_connection(monkeypatch):
         raise ConnectionResetError
 
     with contextlib.closing(processes.Channel()) as channel, pytest.MonkeyPatch.context() as patch:
-        monkeypatch.setattr(real_os, "environ", dict(channel.environment))
+        monkeypatch.setattr(os, "environ", dict(channel.environment))
         patch.setattr(socket.socket, "accept", reset)
         with processes.open_channel(channel.name):
             assert channel.connection(30) is not None

@@ -6,6 +6,7 @@ directory belongs to the server; the rest becomes one snapshot. Killed at any mo
 
 from __future__ import annotations
 
+import os
 import sys
 from contextlib import suppress
 from pathlib import Path
@@ -15,7 +16,7 @@ from odradek.controller.zk.embedded.state.sessions import Sessions
 from odradek.controller.zk.embedded.storage import snapshots
 from odradek.controller.zk.embedded.storage.snapshots import files
 from odradek.platform import IS_WINDOWS
-from odradek.platform.files import os
+from odradek.platform.files import fs
 
 
 def compact(directory: Path) -> None:
@@ -28,7 +29,7 @@ def compact(directory: Path) -> None:
     older = [(zxid, path) for zxid, path in files(directory, "snapshot") if zxid < machine.zxid]
     for _, path in (*older, *closed):
         with suppress(FileNotFoundError):
-            os.unlink(path)
+            fs.unlink(path)
 
 
 if __name__ == "__main__":

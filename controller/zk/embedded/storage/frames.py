@@ -6,13 +6,14 @@ damage. Only the last may be torn.
 
 from __future__ import annotations
 
+import os
 import struct
 import zlib
 from pathlib import Path
 
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import full_sync
-from odradek.platform.files import os, read_bytes
+from odradek.platform.files import fs, read_bytes
 
 _FRAME = struct.Struct(">4sII")
 _MARK = b"\xd2ZKf"
@@ -74,7 +75,7 @@ def write_durably(path: Path, data: bytes) -> None:
         file.write(data)
         file.flush()
         full_sync(file.fileno())
-    os.replace(temporary, path)
+    fs.replace(temporary, path)
     sync_directory(path.parent)
 
 
@@ -82,7 +83,7 @@ def sync_directory(directory: Path) -> None:
     """So that names in it are durable too. Windows has no such call."""
     if IS_WINDOWS:
         return
-    descriptor = os.open(directory, os.O_RDONLY)
+    descriptor = fs.open(directory, os.O_RDONLY)
     try:
         full_sync(descriptor)
     finally:

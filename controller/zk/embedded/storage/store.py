@@ -16,7 +16,7 @@ from odradek.controller.zk.embedded.storage import snapshots, transaction_codec
 from odradek.controller.zk.embedded.storage.frames import StoreError, frame, sync_directory, write_durably
 from odradek.controller.zk.embedded.storage.snapshots import LOG_MAGIC, file_name, files
 from odradek.platform.disk import full_sync
-from odradek.platform.files import fcntl
+from odradek.platform.files import locks
 from odradek.timer.chance import Chance
 
 # A log of this size is closed, and a process of its own makes a snapshot of what is before it.
@@ -41,7 +41,7 @@ class FileStore:
         self.directory.mkdir(parents=True, exist_ok=True)
         self._lock = (self.directory / "lock").open("w")
         try:
-            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            locks.flock(self._lock, locks.LOCK_EX | locks.LOCK_NB)
         except OSError as error:
             self._lock.close()
             raise StoreError(f"another server uses the data directory {self.directory}") from error

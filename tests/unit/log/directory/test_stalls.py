@@ -364,14 +364,14 @@ UNWATCHED = {
 
 
 def test_every_call_on_the_files_of_a_log_is_watched():
-    """A hang in any other would not be noticed: write `watched(os.pread, fd, ...)` and `watched_close(fd)`."""
+    """A hang in any other would not be noticed: write `watched(fs.pread, fd, ...)` and `watched_close(fd)`."""
     found = [
         f"{name}: {ast.unparse(node.func)}"
         for folder in ("log", "broker/requests", "broker/replication", "broker/share_partitions")
         for path in sorted(Path(ROOT, folder).rglob("*.py"))
         if (name := str(path.relative_to(ROOT))) not in UNWATCHED and str(Path(name).parent) not in UNWATCHED
         for node in ast.walk(ast.parse(path.read_text()))
-        if isinstance(node, ast.Call) and ast.unparse(node.func) in ON_FILES.split()
+        if isinstance(node, ast.Call) and re.sub(r"^fs\.", "os.", ast.unparse(node.func)) in ON_FILES.split()
     ]
     # The first is within a watched function, the second closes a copy of /dev/null.
     assert sorted(found, reverse=True) == ["log/files/handles.py: os.scandir", "log/files/handles.py: os.close"]

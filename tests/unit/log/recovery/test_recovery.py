@@ -265,7 +265,7 @@ def test_split_survives_a_crash_at_each_step(harness: Harness, monkeypatch: pyte
             replace(source, target)
 
         with monkeypatch.context() as patch:
-            patch.setattr("odradek.log.segments.split.os.replace", crashing)
+            patch.setattr("os.replace", crashing)
             with pytest.raises(Crash):
                 split_overflowed_segment(str(harness.partition_dir), 0)
         log = harness.open(clean=False)

@@ -1,4 +1,4 @@
-"""Stands in for `os`: POSIX's calls on files, with POSIX's behavior. Every other name is that of `os`.
+"""POSIX's calls on files, each of which waits for as long as a holder refuses it (see `holders`).
 
 Files are binary, and may be renamed or deleted while they are open. A folder cannot be opened, or synced.
 """
@@ -51,10 +51,6 @@ has returned. Lock-free: each use is one operation."""
 _deletions = itertools.count()
 _REMOVAL_MS = 500
 """How long `unlink` waits for the holder of a file whose name is already free."""
-
-
-def __getattr__(name: str) -> Any:
-    return getattr(os, name)
 
 
 def open(path: Path, flags: int, mode: int = 0o777) -> int:
