@@ -18,7 +18,7 @@ LOGIN = {"Authorization": "Basic secret"}
 
 
 class Handler(BaseHTTPRequestHandler):
-    """`/to/URL` redirects, `/loop` for ever, `/drip` never finishes; other paths respond with the path."""
+    """`/to/URL` redirects, `/loop` for ever, `/drip` and `/drip-head` never finish; others respond with the path."""
 
     def do_GET(self):
         self.server.requests.append((self.path, self.headers))
@@ -28,10 +28,13 @@ class Handler(BaseHTTPRequestHandler):
             self.end_headers()
             return
         self.send_response(200)
-        self.end_headers()
+        if self.path == "/drip-head":
+            self.flush_headers()
+        else:
+            self.end_headers()
         with contextlib.suppress(OSError):
             self.wfile.write(self.path.encode())
-            while self.path == "/drip" and not self.server.stopped.wait(0.02):
+            while self.path.startswith("/drip") and not self.server.stopped.wait(0.02):
                 self.wfile.write(b".")
 
     def do_CONNECT(self):
@@ -111,9 +114,10 @@ def test_redirects_are_limited(serve):
     assert len(server.requests) == 6
 
 
-def test_the_timeout_covers_the_whole_response(serve):
+@pytest.mark.parametrize("path", ["/drip", "/drip-head"])
+def test_the_timeout_covers_the_whole_response(serve, path):
     with pytest.raises(TimeoutError):
-        get(f"{serve().url}/drip", timeout_ms=300)
+        get(serve().url + path, timeout_ms=300)
 
 
 def test_the_size_is_limited(serve):

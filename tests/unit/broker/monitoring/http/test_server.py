@@ -163,6 +163,27 @@ def test_a_slow_request_is_given_up(monkeypatch: pytest.MonkeyPatch, server: Htt
         assert all_of(sock) == b""
 
 
+@pytest.mark.parametrize(
+    "start",
+    [b"GET /hello HTTP/1.1\r\nx: ", b"POST /hello HTTP/1.1\r\nhost: a\r\ncontent-length: 9999\r\n\r\n"],
+    ids=["head", "body"],
+)
+def test_the_deadline_covers_the_whole_request(
+    monkeypatch: pytest.MonkeyPatch, server: HttpServer, start: bytes
+) -> None:
+    monkeypatch.setattr(module, "REQUEST_TIMEOUT_S", 0.2)
+
+    def drip(sock: socket.socket) -> None:
+        for _ in range(TIMEOUT_S * 50):
+            sock.sendall(b"y")
+            time.sleep(0.02)
+
+    with raw(server) as sock:
+        sock.sendall(start)
+        with pytest.raises(ConnectionError):
+            drip(sock)
+
+
 def test_an_idle_connection_is_closed(monkeypatch: pytest.MonkeyPatch, server: HttpServer) -> None:
     monkeypatch.setattr(module, "IDLE_TIMEOUT_S", 0.2)
     with raw(server) as sock:
@@ -175,12 +196,15 @@ def test_who_does_not_take_an_answer_is_cut_off(monkeypatch: pytest.MonkeyPatch,
     with raw(server) as sock, raw(server) as other:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         sock.sendall(b"GET /endless HTTP/1.1\r\nhost: a\r\n\r\n")
+        assert sock.recv(12) == b"HTTP/1.1 200"  # so it is among the connections
+        other.sendall(b"GET /hello HTTP/1.1\r\nhost: a\r\n\r\n")
+        assert other.recv(12) == b"HTTP/1.1 200"
         deadline = time.monotonic() + TIMEOUT_S
         while server.connections > 1:
             assert time.monotonic() < deadline
             time.sleep(0.01)
         other.sendall(b"GET /hello HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n")
-        assert all_of(other).endswith(b"hello \n")
+        assert all_of(other).count(b"hello \n") == 2
 
 
 def test_a_taken_port_is_an_error(server: HttpServer) -> None:

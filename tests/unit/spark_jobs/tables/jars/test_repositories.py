@@ -107,6 +107,14 @@ def test_a_login_follows_a_redirect_only_to_the_same_server(serve):
     assert (same.logins, other.logins, storage.logins) == ([LOGIN] * 4, [LOGIN], [None])
 
 
+def test_the_proxy_of_the_environment_is_used(serve, monkeypatch):
+    proxy = serve()
+    monkeypatch.setenv("http_proxy", f"http://{proxy.address}")
+    monkeypatch.setenv("no_proxy", "")
+    download()
+    assert (proxy.logins, serve.central.logins) == ([None] * 2, [])
+
+
 @pytest.mark.parametrize(
     ("server", "reason"),
     [
