@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.monitoring.http.health import Health
-from odradek.broker.monitoring.http.server import HttpServer
 from odradek.network.addresses import create_server, listen_on
 from odradek.processes.settings import HTTP_PORT
+
+if TYPE_CHECKING:
+    from odradek.broker.monitoring.http.server import HttpServer
 
 
 class Probes:
@@ -23,6 +27,9 @@ class Probes:
 
     def stand_in(self) -> None:
         """From now on the supervisor answers the probes, and the machine is not ready."""
+        # Only a machine that serves HTTP loads its parser.
+        from odradek.broker.monitoring.http.server import HttpServer
+
         if self._server is None:
             health = Health(lambda: self.stuck)
             self._server = HttpServer("", 0, {"/health/live": health.live, "/health/ready": health.ready})
