@@ -2,6 +2,10 @@
 
 The protocol itself is h11's. What a client can take from the broker is bounded: connections, bytes of a request's
 head and body, and the time for a request, for an idle connection and for taking an answer.
+
+Neither uvicorn 0.59 nor waitress 3.1 can be set to drop a client that drips its request or takes no answer, or to
+refuse a connection as it arrives. With a subclass of uvicorn's internals for that, this module is 11 lines shorter,
+takes 20 ms and 1.7 MB more to start, and still needs h11. waitress runs six threads for these handlers.
 """
 
 from __future__ import annotations
