@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from odradek.network.inputs.java_regex import PatternError, compile_java
-from odradek.network.inputs.text_files import read_text
+from odradek.network.inputs.text_files import PROPERTIES, read_text
 from odradek.network.sasl.java_options import java_property
 
 PROVIDERS = "config.providers"
@@ -89,13 +89,11 @@ class _Providers:
         return readers[given]
 
     def _from_file(self, provider: str, path: str, key: str) -> str:
-        text = read_text(self._allowed(provider, path))
+        text = read_text(self._allowed(provider, path), PROPERTIES)
         try:
             return self._parse_properties(text)[key]
         except KeyError:
             raise ValueError("the file has no such key") from None
-        except ValueError:  # its message quotes the file
-            raise ValueError("the file has a malformed \\u escape") from None
 
     def _from_directory(self, provider: str, path: str, key: str) -> str:
         file = self._allowed(provider, path) / key

@@ -15,7 +15,7 @@ from odradek.broker.config.keys.versions import MetadataVersion
 from odradek.broker.config.listeners import Endpoint, parse_endpoints, parse_protocol_map
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.config_providers import resolve
-from odradek.network.inputs.text_files import TextError, read_text
+from odradek.network.inputs.text_files import PROPERTIES, read_text
 
 _OWN_DEFAULTS = ("log.flush.interval.messages", "log.retention.ms", "min.insync.replicas")
 """Without these keys the broker is safer than Kafka, so setting one is a change even if its value stays."""
@@ -225,8 +225,8 @@ class KafkaConfig:
 def read_properties(path: str | Path | None, overrides: Mapping[str, str] | None = None) -> dict[str, str]:
     """Of a file, as texts; `overrides` win. Raises `ConfigError`."""
     try:
-        properties = parse_properties(read_text(path)) if path else {}
-    except TextError as error:
+        properties = parse_properties(read_text(path, PROPERTIES)) if path else {}
+    except ValueError as error:
         raise ConfigError(f"{path}: {error}") from None
     return {**properties, **(overrides or {})}
 

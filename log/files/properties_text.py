@@ -16,30 +16,36 @@ _TO_ESCAPE = {"\t": "\\t", "\n": "\\n", "\r": "\\r", "\f": "\\f"}
 def parse_properties(text: str) -> dict[str, str]:
     """Read `key=value`, `key: value` or `key value` lines; `#` and `!` start comments, a backslash continues a line.
 
-    Later lines win. Raises `ValueError` for a malformed unicode escape.
+    Later lines win. Raises `ValueError` for a malformed unicode escape, without the line's text: it may be a password.
     """
     properties: dict[str, str] = {}
-    for line in _logical_lines(text):
+    for number, line in _logical_lines(text):
         key, value = _ENTRY.findall(line)[0]
-        properties[_unescape(key)] = _unescape(value)
+        try:
+            properties[_unescape(key)] = _unescape(value)
+        except ValueError:
+            raise ValueError(f"line {number} has a malformed \\u escape; write a backslash as \\\\") from None
     return properties
 
 
-def _logical_lines(text: str) -> Iterator[str]:
+def _logical_lines(text: str) -> Iterator[tuple[int, str]]:
+    """Each with the number of its first line."""
     pending: list[str] = []
+    first = 1
     # Not `splitlines`, which ends lines at other characters too.
-    for raw in _LINE_END.split(text):
+    for number, raw in enumerate(_LINE_END.split(text), 1):
         line = raw.lstrip(" \t\f")
         if not pending and (not line or line[0] in "#!"):
             continue
+        first = first if pending else number
         backslashes = len(line) - len(line.rstrip("\\"))
         if backslashes % 2:
             pending += filter(None, [line[:-1]])
             continue
-        yield "".join([*pending, line])
+        yield first, "".join([*pending, line])
         pending = []
     if pending:
-        yield "".join(pending)
+        yield first, "".join(pending)
 
 
 def _unescape(text: str) -> str:
@@ -50,10 +56,8 @@ def _unescape(text: str) -> str:
         digits, other = escape.groups()
         if digits is None:
             return _ESCAPES.get(other, other)
-        if len(digits) < 4:
-            raise ValueError(f"truncated unicode escape in {text!r}")
         if not re.fullmatch("[0-9a-fA-F]{4}", digits):
-            raise ValueError(f"malformed unicode escape \\u{digits}: expected four hexadecimal digits")
+            raise ValueError("expected four hexadecimal digits")
         return chr(int(digits, 16))
 
     # Two escapes of a surrogate pair are one character.

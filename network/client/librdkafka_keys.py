@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from odradek.network.client.mechanisms import LOGIN_MODULES
 from odradek.network.config_providers import ParseProperties
-from odradek.network.inputs.text_files import read_text
+from odradek.network.inputs.text_files import PEM, TextError, read_text
 from odradek.network.oauth.keys import HANDLER
 from odradek.network.sasl.jaas import format_module, parse_single
 
@@ -78,9 +78,11 @@ def _stores(properties: Mapping[str, str]) -> dict[str, str]:
         if f"{store}.location" in properties or location == "probe" or not (location or text):
             continue
         try:
-            found |= {key: text or read_text(str(location)), f"{store}.type": "PEM"}
+            found |= {key: text or read_text(str(location), PEM), f"{store}.type": "PEM"}
         except OSError as error:
             raise ValueError(f"{name}.location: {location} cannot be read: {error.strerror}") from None
+        except TextError as error:
+            raise ValueError(f"{name}.location: {location} is not a PEM file: {error}") from None
     return found
 
 

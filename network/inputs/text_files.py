@@ -1,14 +1,36 @@
-"""The one reader for text files that users supply: properties, JAAS, JSON, TOML, PEM and password files."""
+"""The one reader for text files that users supply: properties, JAAS, JSON, TOML, PEM and password files.
+
+A file is UTF-8, unless a byte order mark says that it is UTF-16. No other encoding is guessed, because a wrong guess
+would change a password. Other bytes are harmless in a comment, so a reader passes the syntax of its format.
+"""
 
 from __future__ import annotations
 
 import codecs
 import os
+import re
 from typing import IO
 
 from odradek.network.inputs.limits import LimitError, read_at_most
 
 MAX_BYTES = 64 << 20
+
+# A syntax matches each comment as its only group, and also whatever keeps a comment from starting, such as a string.
+Syntax = re.Pattern[str]
+PROPERTIES = re.compile(r"([ \t\f]*+[#!].*)|(?:[^\\\n]++|\\[\s\S]?)++")
+TOML = re.compile(
+    r"""(\#.*) | "{3}(?:\\[\s\S]|[^\\])*?(?:"{3,5}|\\?\Z) | '{3}[\s\S]*?(?:'{3,5}|\Z)
+    | "(?:\\.|[^"\\\n])*+"? | '[^'\n]*+'?""",
+    re.VERBOSE,
+)
+DOTENV = re.compile(r"""(?<!\S)(#.*)|=[ \t]*+(?:"(?:\\[\s\S]|[^"\\])*+"?|'(?:\\[\s\S]|[^'\\])*+'?|#)""")
+SLASHES = re.compile(r"""(//.*|/\*[\s\S]*?(?:\*/|\Z))|"(?:\\.|[^"\\\n])*+"?|'(?:\\.|[^'\\\n])*+'?""")
+"""JAAS, Avro schemas and Protobuf."""
+XML = re.compile(r"(<!--[\s\S]*?(?:-->|\Z))")
+PEM = re.compile(r"([^-]++)|-BEGIN[ A-Z0-9]*+-++[^-]*+")
+
+_UNDECODED = re.compile("[\udc80-\udcff]")
+_REMEDY = "save the file as UTF-8"
 
 # UTF-32 first: its little-endian mark begins with that of UTF-16.
 _MARKS = (
@@ -24,54 +46,44 @@ class TextError(ValueError):
     """The bytes are not text. The message holds none of them."""
 
 
-def read_text(path: str | os.PathLike[str]) -> str:
+def read_text(path: str | os.PathLike[str], syntax: Syntax | None = None) -> str:
     """The text of a file or pipe, as `decode` returns it. Raises OSError and `TextError`."""
     with open(path, "rb") as file:
-        return read_stream(file)
+        return read_stream(file, syntax)
 
 
-def read_stream(file: IO[bytes]) -> str:
+def read_stream(file: IO[bytes], syntax: Syntax | None = None) -> str:
     """`read_text` for an open file, such as standard input."""
     try:
-        return decode(read_at_most(file, MAX_BYTES))
+        return decode(read_at_most(file, MAX_BYTES), syntax)
     except LimitError as error:
         raise TextError(str(error)) from None
 
 
-def decode(data: bytes) -> str:
+def decode(data: bytes, syntax: Syntax | None = None, encoding: str = "utf-8") -> str:
     """Text without its byte order mark, and with `\\n` line endings. Raises `TextError`.
 
-    Without a mark, each line is UTF-8 if it is valid as such, and otherwise Latin-1, which Java uses for properties.
-    Deciding by line keeps a Latin-1 comment from changing a UTF-8 password.
+    In a comment of `syntax`, an invalid byte becomes `?`. `encoding` is for formats in which a file declares its own.
     """
-    mark, encoding = marked_encoding(data)
-    data = data[len(mark) :]
-    if encoding is None and len(data) >= 2 and data[:2].count(0) == 1:
-        encoding = "UTF-16BE" if data[0] == 0 else "UTF-16LE"
-    if encoding in (None, "UTF-8"):
-        try:
-            text = data.decode("utf-8")
-        except UnicodeDecodeError:
-            # Binary data is refused below, without the work for each line.
-            text = "\0" if b"\0" in data else "".join(map(_line, data.splitlines(keepends=True)))
-    else:
-        try:
-            text = data.decode(encoding)
-        except UnicodeDecodeError as error:
-            raise TextError(f"the file is not valid {encoding}: {error.reason}") from None
+    import webencodings
+
+    text: str
+    try:
+        text, used = webencodings.decode(data, encoding, "surrogateescape")
+    except UnicodeDecodeError as error:
+        raise TextError(f"the file is not valid {error.encoding.upper()}: {error.reason}; {_REMEDY}") from None
     if "\0" in text:
-        raise TextError("the file contains NUL bytes; save it as UTF-8 text")
+        raise TextError(f"the file contains NUL bytes, as UTF-16 without a byte order mark does; {_REMEDY}")
     # Concatenated files have a mark at the start of each part.
-    return text.replace("\r\n", "\n").replace("\r", "\n").replace("\n\ufeff", "\n")
+    text = text.replace("\r\n", "\n").replace("\r", "\n").replace("\n\ufeff", "\n")
+    if syntax is not None and _UNDECODED.search(text):
+        text = syntax.sub(lambda part: _UNDECODED.sub("?", part[0]) if part[1] else part[0], text)
+    if invalid := _UNDECODED.search(text):
+        line = text.count("\n", 0, invalid.start()) + 1
+        raise TextError(f"line {line} is not valid {used.name.upper()}; {_REMEDY}")
+    return text
 
 
 def marked_encoding(data: bytes) -> tuple[bytes, str | None]:
     """The byte order mark that `data` begins with, and its encoding; `(b"", None)` without one."""
     return next(((mark, name) for mark, name in _MARKS if data.startswith(mark)), (b"", None))
-
-
-def _line(data: bytes) -> str:
-    try:
-        return data.decode("utf-8")
-    except UnicodeDecodeError:
-        return data.decode("latin-1")

@@ -9,7 +9,7 @@ import shlex
 from collections.abc import Callable, Mapping
 from urllib.parse import unquote, urlsplit
 
-from odradek.network.inputs.text_files import TextError, read_text
+from odradek.network.inputs.text_files import SLASHES, TextError, read_text
 from odradek.network.sasl.jaas import JaasError, LoginModule, parse_file
 
 _FILE = "java.security.auth.login.config"
@@ -111,7 +111,8 @@ class JaasFile:
         try:
             # A second `=` tells Java to read no other JAAS file.
             path = _expanded(environment, f"-D{_FILE}", self.path.removeprefix("="))
-            contexts = parse_file(read_text(unquote(urlsplit(path).path) if path.startswith("file:") else path))
+            path = unquote(urlsplit(path).path) if path.startswith("file:") else path
+            contexts = parse_file(read_text(path, SLASHES))
             self._contexts = {
                 name: [_with_properties(environment, name, module) for module in modules]
                 for name, modules in contexts.items()

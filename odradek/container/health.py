@@ -13,7 +13,7 @@ from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import Connection
 from odradek.network.client.security import client_security
-from odradek.network.inputs.text_files import read_text
+from odradek.network.inputs.text_files import PROPERTIES, read_text
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.timer.clock import Clock, SystemClock
 
@@ -51,10 +51,10 @@ def problem(layout: Layout, clock: Clock) -> str | None:
 
 def _ask_for_metadata(layout: Layout, clock: Clock) -> str | None:
     """For a broker that the service's own `command` started, and that writes no status."""
-    settings = parse_properties(read_text(layout.effective)) if layout.effective.exists() else {}
+    settings = parse_properties(read_text(layout.effective, PROPERTIES)) if layout.effective.exists() else {}
     port = settings.get("listeners", ":9092").partition(",")[0].rpartition(":")[2].strip()
     login = layout.path(_LOGIN)
-    wrap = client_security(parse_properties(read_text(login)), clock) if login.exists() else None
+    wrap = client_security(parse_properties(read_text(login, PROPERTIES)), clock) if login.exists() else None
     with ClusterClient(f"127.0.0.1:{port}", "healthcheck", clock, request_timeout_ms=_TIMEOUT_MS, wrap=wrap) as client:
         seen = client.metadata([], _TIMEOUT_MS)
     if seen.controller_id < 0:

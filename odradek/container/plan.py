@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from odradek.container.layout import Layout
-from odradek.network.inputs.text_files import TextError, read_text
+from odradek.network.inputs.text_files import Syntax, TextError, read_text
 
 
 class RefusedError(Exception):
@@ -77,10 +77,10 @@ class Plan:
         self.settings = defaults | self.settings
 
 
-def read_file(source: str, path: str | Path) -> str:
+def read_file(source: str, path: str | Path, syntax: Syntax | None = None) -> str:
     """The text of a file; `source` is what named it. Raises `RefusedError`."""
     try:
-        return read_text(path)
+        return read_text(path, syntax)
     except (OSError, TextError) as error:
         raise RefusedError(f"{source}: cannot read {path}: {getattr(error, 'strerror', None) or error}") from None
 

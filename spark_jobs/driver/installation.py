@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from odradek.log.files.properties_text import parse_properties
-from odradek.network.inputs.text_files import read_text
+from odradek.network.inputs.text_files import PROPERTIES, read_text
 
 
 def spark_home() -> Path:
@@ -23,7 +23,7 @@ def spark_defaults() -> Mapping[str, str]:
     """The properties of `spark-defaults.conf`. Raises click.ClickException."""
     file = Path(os.environ.get("SPARK_CONF_DIR") or spark_home() / "conf", "spark-defaults.conf")
     try:
-        return parse_properties(read_text(file)) if file.exists() else {}
+        return parse_properties(read_text(file, PROPERTIES)) if file.exists() else {}
     except (OSError, ValueError) as error:
         raise click.ClickException(f"cannot read {file}: {error}") from None
 

@@ -17,7 +17,7 @@ import click
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.cluster_client import parse_bootstrap
 from odradek.network.client.librdkafka_keys import parse_client_file, with_java_keys
-from odradek.network.inputs.text_files import read_text
+from odradek.network.inputs.text_files import PROPERTIES, read_text
 from odradek.spark_jobs.driver import RUNNING_CLUSTER, require_spark
 from odradek.spark_jobs.driver.connect_files import ConnectFiles
 from odradek.spark_jobs.driver.executors import prepare_executors, python_trouble, uses_executors
@@ -154,7 +154,7 @@ def security_options(file: Path | None) -> dict[str, str]:
     if file is None:
         return {}
     try:
-        found = with_java_keys(parse_client_file(read_text(file), parse_properties))
+        found = with_java_keys(parse_client_file(read_text(file, PROPERTIES), parse_properties))
     except (OSError, ValueError) as error:
         raise click.UsageError(f"--command-config {file}: {error}") from None
     return {f"kafka.{name}": value for name, value in found.items() if name.startswith(SECURITY_KEYS)}

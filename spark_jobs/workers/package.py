@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import atexit
 import functools
+import importlib.resources
 import os
 import shlex
 import shutil
@@ -19,6 +20,8 @@ from pathlib import Path
 
 PACKAGES = ("client", "log", "network", "platform", "schemas", "spark_jobs", "timer")
 MODULES = ("pyspark_odradek.py", "pyspark_odradek_segments.py")
+LIBRARIES = ("webencodings",)
+"""Small libraries in pure Python, which the zip carries so that executors need not install them."""
 _FUTURE = b"from __future__ import annotations\n"
 # No installer has checked the zip's Python or its libraries.
 _CHECK_PYTHON = b"""
@@ -64,6 +67,9 @@ def build_zip(target: Path) -> int:
     paths = [path for path in paths if path.suffix not in _LEFT_OUT and "__pycache__" not in path.parts]
     paths += [package.parent / name for name in MODULES]
     files = {str(path.relative_to(package.parent)): path.read_bytes() for path in paths}
+    for library in LIBRARIES:
+        modules = (each for each in importlib.resources.files(library).iterdir() if each.name.endswith(".py"))
+        files |= {f"{library}/{each.name}": each.read_bytes() for each in modules}
     first = (package / "__init__.py").read_bytes().replace(b"\r\n", b"\n")
     files["odradek/__init__.py"] = first.replace(_FUTURE, _FUTURE + _CHECK_PYTHON, 1) + _EPILOGUE
     target.parent.mkdir(parents=True, exist_ok=True)

@@ -20,6 +20,7 @@ SUITE = {
     "prometheus-client": ["tests/unit/broker/monitoring/http/test_exposition.py"],
     "h11": ["tests/unit/broker/monitoring/http/test_server.py"],
     "msgpack": ["tests/unit/broker/console/records/test_values.py::TestMessagePack"],
+    "webencodings": ["tests/unit/network/inputs/test_text_files.py"],
     "pywin32": [],  # the suite `windows` tests the lowest and the newest versions of these two
     "psutil": [],
     "confluent-kafka": [_SMOKE],

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import base64
 from http import HTTPStatus
-from pathlib import Path
 
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.monitoring.http.messages import Handler, HttpRequest, HttpResponse, json_response, text_response
 from odradek.network.dns_rebinding import is_loopback
+from odradek.network.inputs.text_files import TextError, read_text
 from odradek.network.sasl.mechanism import same_secret
 
 KEY = "odradek.http.password.file"
@@ -20,9 +20,11 @@ class Login:
     def __init__(self, file: str | None) -> None:
         """Raises `ConfigError`."""
         try:
-            self._password = None if file is None else Path(file).read_bytes().strip()
+            self._password = None if file is None else read_text(file).encode().strip()
         except OSError as error:
             raise ConfigError(f"{KEY}: cannot read {file}: {error.strerror}") from None
+        except TextError as error:
+            raise ConfigError(f"{KEY}: {file}: {error}") from None
         if self._password == b"":
             raise ConfigError(f"{KEY}: {file} is empty")
 

@@ -11,9 +11,8 @@ from pathlib import Path
 from typing import Final
 
 from odradek.broker.config.dynamic.loggers import KAFKA_LOGGERS, LEVELS, OFF, ROOT, set_level
+from odradek.broker.config.kafka_config import read_properties
 from odradek.broker.config.keys.definition import ConfigError
-from odradek.log.files.properties_text import parse_properties
-from odradek.network.inputs.text_files import read_text
 
 FILE_NAME: Final = "log4j.properties"
 _ENVIRONMENT: Final = "KAFKA_LOG4J_OPTS"
@@ -42,7 +41,7 @@ def find(config_file: Path | None, key: str | None, environment: Mapping[str, st
 def read(path: Path) -> dict[str, str]:
     """Levels by logger's name, the root's under `root`. Raises `ConfigError` for a level that is none."""
     found: dict[str, str] = {}
-    for key, value in parse_properties(read_text(path)).items():
+    for key, value in read_properties(path).items():
         if key in _ROOTS:
             name = ROOT
         else:

@@ -29,7 +29,7 @@ from odradek.cli.terminal.output import FORMS
 from odradek.cli.terminal.table import escaped
 from odradek.client.errors import CommandError
 from odradek.network.inputs.limits import load_toml
-from odradek.network.inputs.text_files import read_text
+from odradek.network.inputs.text_files import TOML, read_text
 
 SERVERS = "ODRADEK_BOOTSTRAP_SERVERS"
 PROFILE = "ODRADEK_PROFILE"
@@ -143,7 +143,7 @@ def checked(path: Path, name: str, profile: Mapping[str, object]) -> Found:
 def read(path: Path) -> dict[str, object]:
     """The content of a profile file. Raises CommandError."""
     try:
-        return load_toml(read_text(path))
+        return load_toml(read_text(path, TOML))
     except OSError as error:
         raise CommandError(
             f"profile file {path}: {error.strerror}; set {FILE} to use another file", exit_code=2

@@ -8,7 +8,7 @@ from pathlib import Path
 from odradek.client.errors import CommandError
 from odradek.client.times import parse_duration
 from odradek.log.files.properties_text import parse_properties
-from odradek.network.inputs.text_files import read_text
+from odradek.network.inputs.text_files import PROPERTIES, read_text
 
 # A value in brackets may hold commas; the brackets are not part of it.
 _ITEM = re.compile(r"\s*([^=,\s]+)\s*=\s*(?:\[(?P<listed>[^\]]*)\]|(?P<plain>[^,]*))(?:,|$)")
@@ -44,6 +44,6 @@ def add_config(text: str) -> dict[str, str]:
 def properties(path: Path) -> dict[str, str]:
     """The pairs of a properties file. Raises CommandError."""
     try:
-        return parse_properties(read_text(path))
+        return parse_properties(read_text(path, PROPERTIES))
     except (OSError, ValueError) as error:
         raise CommandError(f"{path}: {error}", exit_code=2) from None

@@ -10,6 +10,7 @@ from odradek.container.configuration.bitnami_tls import zookeeper_protocol
 from odradek.container.plan import Image, Plan, RefusedError, has_placeholder, items, read_file
 from odradek.network import config_providers
 from odradek.network.client.mechanisms import LOGIN_MODULES
+from odradek.network.inputs.text_files import SLASHES
 from odradek.network.sasl.jaas import JaasError, format_module
 from odradek.network.sasl.java_options import JaasFile
 from odradek.timer.plurals import counted
@@ -132,7 +133,7 @@ def log_in_to_zookeeper(plan: Plan) -> None:
         return
     if not user or not password:
         raise RefusedError("SASL to ZooKeeper needs KAFKA_ZOOKEEPER_USER and KAFKA_ZOOKEEPER_PASSWORD")
-    existing = "" if jaas.path is None else read_file("KAFKA_OPTS", jaas.path)
+    existing = "" if jaas.path is None else read_file("KAFKA_OPTS", jaas.path, SLASHES)
     path = plan.layout.runtime / "jaas.conf"
     module = format_module(_DIGEST_MODULE, {"username": user, "password": password}, keep_placeholders=True)
     plan.files[path] = f"{existing}\nClient {{ {module} }};\n"

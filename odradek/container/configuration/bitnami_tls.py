@@ -7,6 +7,7 @@ from pathlib import Path
 
 from odradek.container.configuration import listeners, mounted, names, translation
 from odradek.container.plan import Image, Plan, RefusedError, has_placeholder, read_file
+from odradek.network.inputs.text_files import PEM
 
 _CLIENT_AUTH = ("none", "requested", "required")
 """From the weakest to the strictest."""
@@ -69,7 +70,7 @@ def _key_pair(plan: Plan, owner: str) -> str:
     """Joins the PEM key and its chain into one store, and returns its path."""
     parts = [_certificate(plan, f"{owner}.keystore.{ending}") for ending in ("key", "pem")]
     path = plan.layout.runtime / f"{owner}.keystore.pem"
-    plan.files[path] = "\n".join(read_file("TLS", part) for part in parts)
+    plan.files[path] = "\n".join(read_file("TLS", part, PEM) for part in parts)
     return str(path)
 
 

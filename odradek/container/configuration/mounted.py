@@ -8,6 +8,7 @@ from pathlib import Path
 from odradek.container.configuration.names import SECRET_FILES
 from odradek.container.plan import Plan, RefusedError, read_file, read_secret
 from odradek.log.files.properties_text import parse_properties
+from odradek.network.inputs.text_files import PROPERTIES
 
 _SECRETS = "/etc/kafka/secrets"
 _BITNAMI_INSTALLED = ("/opt/bitnami/kafka/config", "/opt/bitnami/kafka/conf")
@@ -46,9 +47,9 @@ def _is_there(path: Path) -> bool:
 
 def read_properties(source: str, path: Path) -> dict[str, str]:
     try:
-        return parse_properties(read_file(source, path))
-    except ValueError:  # its text quotes the value
-        raise RefusedError(f"{path} has a malformed \\u escape") from None
+        return parse_properties(read_file(source, path, PROPERTIES))
+    except ValueError as error:
+        raise RefusedError(f"{path}: {error}") from None
 
 
 def read_server_properties(plan: Plan) -> None:

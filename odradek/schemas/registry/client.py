@@ -18,7 +18,7 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 from odradek.network import http_client
 from odradek.network.inputs.json_text import parse_json
 from odradek.network.inputs.limits import load_json
-from odradek.network.inputs.text_files import MAX_BYTES, read_text
+from odradek.network.inputs.text_files import MAX_BYTES, PEM, SLASHES, read_text
 from odradek.schemas.errors import RegistryError, UnknownSchemaError, UnsupportedSchemaError
 from odradek.schemas.identity import MAX_REGISTRY_ID, Guid
 from odradek.schemas.registry.patience import Patience
@@ -333,7 +333,7 @@ def _folder_texts(files: list[Path]) -> dict[Path, str]:
         is_schema = each.suffix.lower() in _SUFFIXES and _id_in_name(each.stem) is not None
         if is_schema or each.name == _SUBJECTS or each.suffix == ".proto":
             try:
-                texts[each] = read_text(each)
+                texts[each] = read_text(each, SLASHES)
             except ValueError as error:
                 raise ValueError(f"{each.name}: {error}") from None
             if (size := size + len(texts[each])) > MAX_BYTES:
@@ -375,7 +375,7 @@ def open_registry(
             raise RegistryError(f"context {context!r} needs a registry URL: the folder {place} has no contexts")
         return FolderRegistry.read(place)
     try:
-        pem = None if ca is None else read_text(ca).encode("ascii", "ignore").decode()  # ssl takes only ASCII
+        pem = None if ca is None else read_text(ca, PEM).encode("ascii", "ignore").decode()  # ssl takes only ASCII
     except ValueError as error:
         raise RegistryError(f"ca {ca}: {error}") from None
     except OSError as error:

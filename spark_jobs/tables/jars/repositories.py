@@ -17,12 +17,14 @@ from xml.etree import ElementTree
 import click
 
 from odradek.network.http_client import basic_credentials
-from odradek.network.inputs.text_files import read_text
+from odradek.network.inputs.small_file import read_small
+from odradek.network.inputs.text_files import MAX_BYTES, XML, decode
 
 CENTRAL = "https://repo.maven.apache.org/maven2"
 REPOSITORY_VARIABLE = "ODRADEK_MAVEN_REPOSITORY"
 SPARK_REPOSITORIES = "spark.jars.repositories"
 _CENTRAL_ID = "central"
+_DECLARED_ENCODING = re.compile(rb"""(?i)\s*<\?xml[^>]*encoding=["'](?!utf)([\w-]+)""")
 _TIMEOUT_S = 60
 
 
@@ -135,8 +137,10 @@ def _central() -> list[Repository]:
 
 def _read(file: Path) -> ElementTree.Element:
     try:
-        return ElementTree.fromstring(read_text(file).lstrip())
-    except (OSError, ValueError, ElementTree.ParseError) as error:
+        data = read_small(str(file), MAX_BYTES)
+        declared = _DECLARED_ENCODING.match(data)
+        return ElementTree.fromstring(decode(data, XML, declared[1].decode() if declared else "utf-8").lstrip())
+    except (OSError, LookupError, ValueError, ElementTree.ParseError) as error:
         raise click.ClickException(f"cannot read Maven's settings {file}: {error}") from None
 
 

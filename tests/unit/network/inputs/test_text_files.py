@@ -1,18 +1,26 @@
 """Files as people save them give the same result as their clean UTF-8 form."""
 
+import base64
 import io
 import json
 import shutil
+from types import SimpleNamespace
 
 import pytest
 
 from odradek.broker.config.kafka_config import KafkaConfig, read_properties
+from odradek.broker.config.keys.definition import ConfigError
+from odradek.broker.monitoring.http.login import Login
 from odradek.cli.records.produce_input import LineReader, TextFormat
 from odradek.cli.replicas.reassignment_files import read_reassignment, read_topics
+from odradek.cli.terminal import config_texts
 from odradek.client.errors import CommandError
+from odradek.container.configuration import mounted
+from odradek.log.files.properties_text import parse_properties
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.config_providers import resolve
 from odradek.network.inputs import text_files
-from odradek.network.inputs.text_files import TextError, decode, read_text
+from odradek.network.inputs.text_files import DOTENV, PEM, PROPERTIES, SLASHES, TOML, XML, TextError, decode, read_text
 from odradek.network.sasl.jaas import parse_single
 from odradek.network.sasl.java_options import JaasFile
 from odradek.schemas.registry.client import FolderRegistry
@@ -23,20 +31,102 @@ INPUTS = ROOT / "tests/golden/inputs"
 TEXT = "a=päß\n# note\nb=2\n"
 
 
-@pytest.mark.parametrize("mark", ["\ufeff", ""])
 @pytest.mark.parametrize("ending", ["\n", "\r\n", "\r"])
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
+@pytest.mark.parametrize(
+    ("mark", "encoding"), [("", "utf-8"), ("\ufeff", "utf-8"), ("\ufeff", "utf-16-le"), ("\ufeff", "utf-16-be")]
+)
 def test_encodings_and_line_endings(encoding, ending, mark):
     assert decode((mark + TEXT.replace("\n", ending)).encode(encoding)) == TEXT
 
 
-@pytest.mark.parametrize("encoding", ["latin-1", "utf-32"])
-def test_other_encodings(encoding):
-    assert decode(TEXT.encode(encoding)) == TEXT
+@pytest.mark.parametrize("encoding", ["latin-1", "cp1250", "utf-16-le", "utf-16-be", "utf-32"])
+def test_no_other_encoding_is_guessed(encoding):
+    with pytest.raises(TextError, match="save the file as UTF-8"):
+        decode(TEXT.encode(encoding), PROPERTIES)
 
 
-def test_a_latin_1_comment_does_not_change_a_utf_8_value():
-    assert decode("# für\n".encode("latin-1") + "a=päß".encode()) == "# für\na=päß"
+@pytest.mark.parametrize(
+    ("syntax", "text"),
+    [
+        (PROPERTIES, "# @\na=päß\n  ! @ \\\nb=2\\\\\n#@"),
+        (TOML, '# @\na = \'päß#\' # @\nb = """x"""" #@'),
+        (DOTENV, "# @\nA='päß' # @\nB=it's # @"),
+        (SLASHES, '// @ it\'s\nA { /* @\n@ */ password="päß//"; // @'),
+        (XML, "<!-- @\n@ --><a>päß</a>"),
+        (PEM, "subject=@-@\n-----BEGIN A-----\nAAAA\n-----END A-----@"),
+    ],
+)
+def test_other_bytes_are_harmless_in_a_comment(syntax, text):
+    assert decode(text.encode().replace(b"@", b"\xfc"), syntax) == text.replace("@", "?")
+
+
+@pytest.mark.parametrize(
+    ("syntax", "text"),
+    [
+        (None, "\n# hush@"),
+        (PROPERTIES, "# @\r\na=hush # @"),
+        (PROPERTIES, "a=b\\\n  #hush@"),
+        (TOML, "# @\na = 'hush # @'"),
+        (TOML, 'a = """\n# hush@"""'),
+        (DOTENV, "# @\nA=hush#@"),
+        (DOTENV, 'A="\n # hush@"'),
+        (SLASHES, '// @\npassword="hush//@"'),
+        (XML, "<!-- @ -->\n<a>hush@</a>"),
+        (PEM, "-----BEGIN A-----\nhush@\n-----END A-----"),
+    ],
+)
+def test_other_bytes_in_a_value_are_refused_by_their_line(syntax, text):
+    with pytest.raises(TextError, match=r"^line 2 is not valid UTF-8; save the file as UTF-8$"):
+        decode(text.encode().replace(b"@", b"\xfc"), syntax)
+
+
+def _jaas(file):
+    return JaasFile({"KAFKA_OPTS": f"-Djava.security.auth.login.config={file}"}).need("A")[1][0].options["key"]
+
+
+def _provided(file):
+    provider = "org.apache.kafka.common.config.provider.FileConfigProvider"
+    settings = {"config.providers": "f", "config.providers.f.class": provider, "key": f"${{f:{file}:key}}"}
+    return resolve(settings, parse_properties)["key"]
+
+
+READERS = {
+    "server": (lambda file: read_properties(file)["key"], "# {}\nkey={}"),
+    "configs": (lambda file: config_texts.properties(file)["key"], "# {}\nkey={}"),
+    "container": (lambda file: mounted.read_properties("the file", file)["key"], "# {}\nkey={}"),
+    "provider": (_provided, "# {}\nkey={}"),
+    "jaas": (_jaas, '// {}\nA {{ M required key="{}"; }};'),
+}
+
+
+@pytest.mark.parametrize("reader", READERS)
+def test_each_reader_takes_a_foreign_comment_and_refuses_a_foreign_value(tmp_path, reader):
+    (read, text), file = READERS[reader], tmp_path / "file"
+    file.write_bytes(text.format("@", "hushč").encode().replace(b"@", "č".encode("cp1250")))
+    assert read(file) == "hushč"
+    file.write_bytes(text.format("č", "hushč").encode("cp1250"))
+    with pytest.raises(Exception, match="line 2 is not valid UTF-8; save the file as UTF-8") as raised:
+        read(file)
+    assert str(file) in str(raised.value)
+    assert "hush" not in str(raised.value)
+
+
+@pytest.mark.parametrize("value", ["hush\\u12", "hush\\\n\\users"])
+def test_a_malformed_escape_is_told_by_its_line(tmp_path, value):
+    (file := tmp_path / "file").write_text(f"# note\nssl.key.password={value}\n")
+    with pytest.raises(ConfigError) as raised:
+        read_properties(file)
+    assert str(raised.value) == f"{file}: line 2 has a malformed \\u escape; write a backslash as \\\\"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_the_password_of_the_http_port(tmp_path, encoding):
+    (file := tmp_path / "password").write_text("päß\r\n", encoding)
+    header = "Basic " + base64.b64encode("ann:päß".encode()).decode()
+    assert Login(str(file))._admits(SimpleNamespace(peer="192.0.2.1", headers={"authorization": header}))
+    file.write_text("päß", "latin-1")
+    with pytest.raises(ConfigError, match="line 1 is not valid UTF-8"):
+        Login(str(file))
 
 
 def test_concatenated_files_lose_each_mark():

@@ -170,3 +170,10 @@ runpy.run_module("odradek.spark_jobs.daemon", run_name="__main__")
 """
     done = run(sys.executable, "-c", code, cwd=tmp_path, PYTHONPATH=python_environment()["PYTHONPATH"])
     assert done.stdout == "True\n", done.stderr
+
+
+def test_the_zip_reads_a_file_with_only_the_documented_libraries(archive, tmp_path):
+    (tmp_path / "password").write_text("pass", "utf-16")
+    code = "from odradek.network.inputs.text_files import read_text; print(read_text('password'))"
+    done = run(bare_python(tmp_path, without=("webencodings",)), "-c", code, cwd=tmp_path, PYTHONPATH=archive)
+    assert done.stdout == "pass\n", done.stderr
