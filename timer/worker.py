@@ -13,6 +13,7 @@ import threading
 from collections.abc import Callable, Iterator
 from enum import Enum
 
+from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import NULL_METRICS, Metrics
 
@@ -74,7 +75,7 @@ class Worker:
         self._after_step = None if workers is None else workers.after_step
         self._interrupt = interrupt
         self.on_error = on_error
-        self._backoff_ms = backoff_ms
+        self._backoff_ms: Backoff[float] = Backoff(backoff_ms, MAX_BACKOFF_MS)
         self._workers = workers
         self._changed = threading.Condition()
         self._woken = False
@@ -215,7 +216,7 @@ class Worker:
             logger.error("%s: a step failed unexpectedly; retrying", self.name, exc_info=error)
         if self._workers is not None:
             self._workers.count_failure(self)
-        return float(min(self._backoff_ms * 2 ** min(self.failures_in_a_row - 1, 32), MAX_BACKOFF_MS))
+        return self._backoff_ms.after(self.failures_in_a_row)
 
 
 class Workers:

@@ -24,6 +24,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsTopic, CreatePartitionsTopicResult
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfigs, CreatableTopicResult
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
@@ -34,8 +35,7 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("broker.topics.topic_admin")
 
-_FIRST_BACKOFF_MS = 10
-_MAX_BACKOFF_MS = 250
+_BACKOFF_MS = Backoff(10, 250)
 _WAITING_SHARE = 0.8
 """The part of a request's timeout that may be spent waiting. A client's own timeout is often the same, and it should
 still receive the reason if an unresponsive broker blocks the deletion."""
@@ -165,12 +165,12 @@ class CreationRetries:
             waited_ms = int(self._clock.monotonic_ms() - started_ms)
             has_time = waited_ms + backoff_ms <= timeout_ms * _WAITING_SHARE
             if has_time and (blocked := [topic for topic in pending if self._is_blocked(results[topic.name])]):
-                retry = partial(attempt, blocked, min(2 * backoff_ms, _MAX_BACKOFF_MS))
+                retry = partial(attempt, blocked, _BACKOFF_MS.following(backoff_ms))
                 self._scheduler.schedule_once("topic creation", retry, backoff_ms)
             else:
                 on_done(results, timeout_ms - waited_ms)
 
-        attempt(topics, _FIRST_BACKOFF_MS)
+        attempt(topics, _BACKOFF_MS.first)
 
     def _is_blocked(self, result: CreatableTopicResult) -> bool:
         try:

@@ -17,15 +17,14 @@ from __future__ import annotations
 from typing import Generic, NamedTuple, TypeVar
 
 from odradek.network.protocol.errors import ErrorCode
+from odradek.timer.backoff import Backoff
 from odradek.timer.traced_lock import TracedLock
 
 T = TypeVar("T")
 S = TypeVar("S")
 
-
-def retry_delay_ms(last_ms: int) -> int:
-    """The wait before a failed load is tried again; the log may have been repaired meanwhile."""
-    return min(max(2 * last_ms, 500), 15_000)
+RELOAD_MS = Backoff(500, 15_000)
+"""The wait before a failed load is tried again; the log may have been repaired meanwhile."""
 
 
 class Owned(NamedTuple, Generic[S]):

@@ -10,6 +10,7 @@ from odradek.broker.tiering.settings import TieringSettings
 from odradek.log.errors import LogError
 from odradek.log.remote.intent import Contradiction
 from odradek.log.remote.store.interface import StoreError
+from odradek.timer.backoff import Backoff
 
 logger = logging.getLogger("broker.tiering")
 
@@ -50,4 +51,4 @@ class Retries:
         settings = self._settings()
         if not self._failures:
             return settings.task_interval_ms
-        return min(settings.retry_backoff_ms << min(max(self._fruitless - 1, 0), 32), settings.retry_backoff_max_ms)
+        return Backoff(settings.retry_backoff_ms, settings.retry_backoff_max_ms).after(self._fruitless)

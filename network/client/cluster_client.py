@@ -24,6 +24,7 @@ from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRe
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.replica_tags import MARK
 from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed, SocketWrapper
+from odradek.timer.backoff import Backoff
 
 if TYPE_CHECKING:
     from odradek.network.protocol.message import Request
@@ -149,8 +150,7 @@ class ClusterClient:
         self._reached = reached or threading.Event()
         self._clock = clock
         self._request_timeout_ms = request_timeout_ms
-        self._backoff_ms = retry_backoff_ms
-        self._backoff_max_ms = retry_backoff_max_ms
+        self._backoff_ms = Backoff(retry_backoff_ms, retry_backoff_max_ms)
         self._max_age_ms = metadata_max_age_ms
         self._patience_ms = topic_patience_ms
         self._pool = ConnectionPool(
@@ -183,7 +183,7 @@ class ClusterClient:
 
     @property
     def retry_backoff_ms(self) -> int:
-        return self._backoff_ms
+        return self._backoff_ms.first
 
     @property
     def request_timeout_ms(self) -> int:
@@ -262,7 +262,7 @@ class ClusterClient:
             left = deadline - self._clock.monotonic_ms()
             if code not in _NOT_YET or left <= 0:
                 raise ApiError(code, name)
-            self._pause(min(self._backoff_ms, left))
+            self._pause(min(self._backoff_ms.first, left))
 
     def forget_topics(self, names: Iterable[str]) -> None:
         """Their leaders may have been replaced: the next call asks for them again."""
@@ -423,8 +423,8 @@ class ClusterClient:
         deadline = self._deadline(total_ms)
         is_limited = self._api_timeout_ms is not None and message.API_KEY in _REPEATABLE
         longest_ms = min(total_ms, self._request_timeout_ms) if is_limited else total_ms
-        attempt_ms = longest_ms if target else longest_ms // _ANY_PARTS
-        backoff = self._backoff_ms
+        attempts_ms = Backoff(longest_ms if target else longest_ms // _ANY_PARTS, longest_ms)
+        attempt_ms, backoff = attempts_ms.first, self._backoff_ms.first
         codes = API[message.API_KEY].error_codes
         response: Any = None
         failure: Exception | None = None
@@ -458,9 +458,9 @@ class ClusterClient:
             if refusal is not None:
                 self.waits.note(f"a broker to serve {type(message).__name__}", refusal, total_ms - left)
             if self._clock.monotonic_ms() >= limit:  # the broker may only be slow
-                attempt_ms = min(attempt_ms * 2, longest_ms)
+                attempt_ms = attempts_ms.following(attempt_ms)
             self._pause(min(backoff, left))
-            backoff = min(backoff * 2, self._backoff_max_ms)
+            backoff = self._backoff_ms.following(backoff)
             if refresh is not None:
                 try:
                     refresh(self._lookup_ms(deadline))

@@ -9,7 +9,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from odradek.network.client.cluster_metadata import BrokerAddress
 from odradek.network.client.connection import Connection, RequestTimedOut
@@ -19,6 +19,7 @@ from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed, SocketWrapper
 from odradek.network.version import SOFTWARE_NAME, VERSION
+from odradek.timer.backoff import Backoff
 
 if TYPE_CHECKING:
     from odradek.network.protocol.message import Request
@@ -31,7 +32,6 @@ KNOWN_ADDRESSES = 1024
 
 _RECENT_MS = 1_000
 """A broker that has responded within this time is assumed to be there still. No cluster drops a broker so soon."""
-_MAX_DOUBLINGS = 31
 
 _FIRST_ASKED = 3
 _ANSWERED_ALWAYS = 0
@@ -52,16 +52,6 @@ Versions = dict[int, VersionRange]
 
 class UnsupportedVersion(Exception):
     """Broker and client have no version of an API in common."""
-
-
-class _Doubling(NamedTuple):
-    """A duration that doubles with each failure. It stays constant if the limit is below the first value."""
-
-    first_ms: int
-    limit_ms: int
-
-    def after(self, failures: int) -> int:
-        return max(self.first_ms, min(self.first_ms << min(failures, _MAX_DOUBLINGS), self.limit_ms))
 
 
 @dataclass(slots=True)
@@ -93,9 +83,9 @@ class _History:
     def has_just_responded(self, now_ms: int) -> bool:
         return self._responded_ms is not None and now_ms - self._responded_ms < _RECENT_MS
 
-    def check_backoff(self, now_ms: int, backoff: _Doubling) -> None:
+    def check_backoff(self, now_ms: int, backoff: Backoff[int]) -> None:
         """Raise the last error again if it is too early to reconnect. The caller can serve other brokers meanwhile."""
-        if self._error is not None and now_ms < self._failed_ms + backoff.after(self.failures - 1):
+        if self._error is not None and now_ms < self._failed_ms + backoff.after(self.failures):
             raise ConnectionFailed(str(self._error)) from self._error
 
 
@@ -135,8 +125,9 @@ class ConnectionPool:
             receive_buffer_bytes=receive_buffer_bytes,
         )
         self._clock = clock
-        self._connect_timeout = _Doubling(connect_timeout_ms, connect_timeout_max_ms)
-        self._reconnect_backoff = _Doubling(reconnect_backoff_ms, reconnect_backoff_max_ms)
+        # A maximum below the first value keeps that value constant.
+        self._connect_timeout = Backoff(connect_timeout_ms, max(connect_timeout_ms, connect_timeout_max_ms))
+        self._reconnect_backoff = Backoff(reconnect_backoff_ms, max(reconnect_backoff_ms, reconnect_backoff_max_ms))
         self._max_idle_ms = max_idle_ms
         self._condition = threading.Condition()
         self._idle: dict[tuple[str, int], list[tuple[Connection, int]]] = {}  # with the time of the last use
@@ -282,7 +273,7 @@ class ConnectionPool:
     def _connect(self, broker: BrokerAddress, deadline_ms: int) -> Connection:
         with self._condition:
             history = self._history(broker)
-            timeout = min(self._connect_timeout.after(history.failures), self._left(deadline_ms))
+            timeout = min(self._connect_timeout.after(history.failures + 1), self._left(deadline_ms))
             rotation = history.rotation
 
         def has_left() -> bool:

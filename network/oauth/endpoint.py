@@ -16,6 +16,7 @@ from odradek.network.http_client import Answer, Timeouts, basic_credentials, pos
 from odradek.network.inputs.json_text import parse_json
 from odradek.network.oauth.access_token import NoTokenNow, TokenError
 from odradek.network.oauth.keys import shown
+from odradek.timer.backoff import Backoff
 from odradek.timer.clock import pause
 
 if TYPE_CHECKING:
@@ -73,9 +74,8 @@ class TokenEndpoint:
 
     def fetch(self) -> str:
         """The token's text. Raises `NoTokenNow`, and `TokenError` where another try is of no use."""
-        first, longest = self._backoff_ms
-        deadline = self._clock.monotonic_ms() + longest
-        wait = first
+        backoff = Backoff(*self._backoff_ms)
+        deadline, wait = self._clock.monotonic_ms() + backoff.limit, 0
         while True:
             try:
                 return self._ask()
@@ -83,8 +83,8 @@ class TokenEndpoint:
                 left = deadline - self._clock.monotonic_ms()
                 if left <= 0:
                     raise
+            wait = backoff.following(wait)
             pause(self._clock, min(wait, left))
-            wait *= 2
 
     def _ask(self) -> str:
         headers = {

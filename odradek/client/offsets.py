@@ -14,6 +14,7 @@ from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.network.socket_wrappers import AuthenticationFailed
+from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock, pause
 
 EARLIEST, LATEST = -2, -1
@@ -93,7 +94,7 @@ def find_offsets(
                 by_leader.setdefault(leader_of(topics, partition), {})[partition] = timestamps[partition]
             except ApiError as error:
                 result.failures[partition] = unreachable or error
-        limit_ms = min(timeout_ms << retries, longest_timeout_ms)
+        limit_ms = Backoff(timeout_ms, longest_timeout_ms).after(retries + 1)
         for leader, led in by_leader.items():
             try:
                 found, failures = ask_broker(client, leader, led, limit_ms, isolation_level)

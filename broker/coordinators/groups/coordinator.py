@@ -49,7 +49,7 @@ from odradek.broker.coordinators.groups.share.coordinator import ShareGroupCoord
 from odradek.broker.coordinators.groups.share.gather import gather
 from odradek.broker.coordinators.groups.share.group import ShareGroup
 from odradek.broker.coordinators.groups.share.services import ShareServices
-from odradek.broker.coordinators.ownership import retry_delay_ms
+from odradek.broker.coordinators.ownership import RELOAD_MS
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import new_uuid, to_text
@@ -280,7 +280,7 @@ class GroupCoordinator:
             partition, leader_epoch, lambda loaded: self._topic_ids.review(loaded, partition, leader_epoch)
         )
         if self.owned.has_failed_at(partition, leader_epoch):
-            delay_ms = retry_delay_ms(waited_ms)
+            delay_ms = RELOAD_MS.following(waited_ms)
             again = partial(self._load, partition, leader_epoch, delay_ms)
             self._scheduler.schedule_once("retry-group-load", partial(self._lanes.submit, partition, again), delay_ms)
         self._commits.on_loaded(group for group in groups if isinstance(group, GroupBase))

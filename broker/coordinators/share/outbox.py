@@ -9,14 +9,14 @@ from functools import partial
 from typing import Any, Generic, Protocol, TypeVar
 
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.share.outbox")
 
 RETRY_TIMEOUT_MS = 30_000
-FIRST_BACKOFF_MS = 20
-MAX_BACKOFF_MS = 1_000
+BACKOFF_MS = Backoff(20, 1_000)
 MAX_WAITING = 50_000
 """The limit of each broker's queue, and of the jobs that wait for a retry."""
 
@@ -43,7 +43,7 @@ class Job:
 
     def __init__(self, on_done: Callable[[Any], None]) -> None:
         self._on_done = on_done
-        self.backoff_ms = FIRST_BACKOFF_MS
+        self.backoff_ms = 0
         self.deadline_ms: int | None = None
         """Set by the first failure."""
 
@@ -100,8 +100,8 @@ class Outbox(Generic[J]):
         if now >= job.deadline_ms:
             job.finish(error)
             return
-        delay_ms, job.backoff_ms = job.backoff_ms, min(2 * job.backoff_ms, MAX_BACKOFF_MS)
-        self.schedule(job, delay_ms)
+        job.backoff_ms = BACKOFF_MS.following(job.backoff_ms)
+        self.schedule(job, job.backoff_ms)
 
     def schedule(self, job: J, delay_ms: int = 0) -> None:
         """Attempt a job on the scheduler."""

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from odradek.broker.coordinators.batch_verification import Question
-from odradek.broker.coordinators.ownership import retry_delay_ms
+from odradek.broker.coordinators.ownership import RELOAD_MS
 from odradek.broker.coordinators.transactions.admin import TransactionAdmin
 from odradek.broker.coordinators.transactions.config import TransactionConfig
 from odradek.broker.coordinators.transactions.markers import MarkerManager
@@ -32,12 +32,13 @@ from odradek.controller.topic_names import TRANSACTION_TOPIC
 from odradek.log.producers.entry import TRANSACTION_VERSION_2
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.transactions.coordinator")
 
-COMMIT_CHECK_MS, MAX_COMMIT_CHECK_MS = 20, 640
+COMMIT_CHECK_MS = Backoff(20, 640)
 """How often a load looks whether all is committed, less and less: a new leader's high watermark comes to its log end
 offset with its followers' first fetches, but not as long as the ISR is smaller than `min.insync.replicas`."""
 
@@ -143,16 +144,15 @@ class TransactionCoordinator:
             prepared = self.store.load(partition, epoch) if self.store.is_committed(partition) else None
         except Exception:
             logger.exception("loading %s-%d failed", TRANSACTION_TOPIC, partition)
-            self._load_later(partition, epoch, retry_delay_ms(waited_ms))
+            self._load_later(partition, epoch, RELOAD_MS.following(waited_ms))
             self.on_load(partition)
             return
         if prepared is None:
-            if waited_ms == MAX_COMMIT_CHECK_MS // 2:
+            if waited_ms == COMMIT_CHECK_MS.limit // 2:
                 logger.info(
                     "waiting to load %s-%d until all in-sync replicas have caught up", TRANSACTION_TOPIC, partition
                 )
-            delay_ms = min(max(2 * waited_ms, COMMIT_CHECK_MS), MAX_COMMIT_CHECK_MS)
-            self._load_later(partition, epoch, delay_ms)
+            self._load_later(partition, epoch, COMMIT_CHECK_MS.following(waited_ms))
             return
         for metadata in prepared:
             with metadata.lock:

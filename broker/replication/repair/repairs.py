@@ -32,13 +32,14 @@ from odradek.log.segments.batch_scan import first_offset_of
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.replica_tags import GivenUp, GiveUp, Offsets
+from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock
 from odradek.timer.news import News
 from odradek.timer.worker import Worker, Workers
 
 logger = logging.getLogger("broker.replication.repair")
 
-FIRST_RETRY_MS, MAX_RETRY_MS = 250, 10_000
+_RETRY_MS = Backoff(250, 10_000)
 _SHUTDOWN_MS = 30_000
 _FAILURES = (NoCopyError, LogError, OSError, ApiError)
 
@@ -62,7 +63,7 @@ class _Rounds:
         with self._lock:
             if self._is_stopped:
                 return
-            self._due[tp] = self._clock.monotonic_ms(), FIRST_RETRY_MS
+            self._due[tp] = self._clock.monotonic_ms(), _RETRY_MS.first
             if self._worker is None:
                 self._worker = self._new_worker()
                 self._worker.start()
@@ -89,7 +90,7 @@ class _Rounds:
         finally:
             if not is_done:
                 with self._lock:
-                    self._due.setdefault(tp, (self._clock.monotonic_ms() + wait_ms, min(2 * wait_ms, MAX_RETRY_MS)))
+                    self._due.setdefault(tp, (self._clock.monotonic_ms() + wait_ms, _RETRY_MS.following(wait_ms)))
         return 0
 
 

@@ -30,6 +30,7 @@ from odradek.controller.zk.kazoo.handlers import Change
 from odradek.controller.zk.kazoo.outages import ServerNews
 from odradek.controller.zk.kazoo.watches import Watches, WatchKind
 from odradek.controller.zk.ops import Code
+from odradek.timer.backoff import Backoff
 from odradek.timer.chance import SystemChance
 from odradek.timer.executor import ThreadExecutor
 
@@ -172,7 +173,7 @@ class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
             return super()._invoke(timeout_s, request, xid)
         news: ServerNews = self.handler.news
         share_ms = self._session_timeout_ms / self._server_count
-        limit_ms = min(share_ms * 2 ** min(news.handshake_timeouts, self._server_count), self._session_timeout_ms)
+        limit_ms = Backoff(share_ms, self._session_timeout_ms).after(news.handshake_timeouts + 1)
         self.handler.limit_silence(limit_ms)
         try:
             response = super()._invoke(limit_ms / 1000, request, xid)

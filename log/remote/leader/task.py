@@ -26,6 +26,7 @@ from odradek.log.remote.reader import Reader
 from odradek.log.remote.remote_logs import RemoteLog
 from odradek.log.remote.store.interface import StoreError
 from odradek.log.remote.upload import Upload
+from odradek.timer.backoff import Backoff
 from odradek.timer.chance import Chance
 
 logger = logging.getLogger("log.remote")
@@ -303,7 +304,7 @@ class LeaderTask:
         writer.forget_all_but({*names}.difference(expired[:DELETIONS_PER_RUN]))
         self.has_more = len(expired) > DELETIONS_PER_RUN
         if len(expired) == len(names) and not self.has_more and self._unfinished is None:
-            self._sweep_spacing = 1 if names else min(2 * self._sweep_spacing or 1, MAX_SWEEP_SPACING)
+            self._sweep_spacing = 1 if names else Backoff(1, MAX_SWEEP_SPACING).following(self._sweep_spacing)
             self._runs_until_sweep = SWEEP_EVERY * self._sweep_spacing
 
     def _upload_again(self) -> Iterator[int]:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from odradek.timer.backoff import Backoff
+
 # A process that ran at least so long had come up: its next end counts as its first.
 SETTLED_MS = 60_000
-FIRST_DELAY_MS = 1_000
-MAX_DELAY_MS = 30_000
+DELAY_MS = Backoff(1_000, 30_000)
 
 
 class Restarts:
@@ -25,7 +26,7 @@ class Restarts:
         """It has ended by itself. Returns the milliseconds until it is due again."""
         if now_ms - self._started_ms >= SETTLED_MS:
             self._failures = 0
-        delay = min(FIRST_DELAY_MS << min(self._failures - 1, 10), MAX_DELAY_MS) if self._failures else 0
+        delay = DELAY_MS.after(self._failures) if self._failures else 0
         self._failures += 1
         self._due_ms = now_ms + delay
         return delay

@@ -17,12 +17,12 @@ from odradek.broker.coordinators.groups.share.ledger import Topics, only
 from odradek.broker.coordinators.groups.share.services import ShareServices
 from odradek.broker.coordinators.groups.share.state_jobs import Finish, Outcome, StateJobs, first_error
 from odradek.broker.coordinators.share.persister import UNINITIALIZED
+from odradek.timer.backoff import Backoff
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.groups.share.upkeep")
 
-FIRST_BACKOFF_MS = 250
-MAX_BACKOFF_MS = 5_000
+BACKOFF_MS = Backoff(250, 5_000)
 
 
 class Upkeep:
@@ -82,7 +82,7 @@ class Upkeep:
 
         def end(outcome: Outcome) -> None:
             _report(group, "delete", outcome, delay_ms)
-            self._schedule(group, min(max(2 * delay_ms, FIRST_BACKOFF_MS), MAX_BACKOFF_MS))
+            self._schedule(group, BACKOFF_MS.following(delay_ms))
 
         with group.lock:
             self._jobs.submit(group, delete, end)
@@ -92,5 +92,5 @@ def _report(group: ShareGroup, action: str, outcome: Outcome, delay_ms: int) -> 
     """A first round fails while a coordinator moves, so only the second of a series warns."""
     error = first_error(outcome)
     if error is not None and not group.is_dead:
-        level = logging.WARNING if delay_ms == FIRST_BACKOFF_MS else logging.DEBUG
+        level = logging.WARNING if delay_ms == BACKOFF_MS.first else logging.DEBUG
         logger.log(level, "group %s: could not %s share partitions, retrying: %s", group.group_id, action, error)

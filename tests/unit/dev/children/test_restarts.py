@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from odradek.dev.children.restarts import MAX_DELAY_MS, SETTLED_MS, Restarts
+from odradek.dev.children.restarts import SETTLED_MS, Restarts
 
 
 def test_delays_grow_to_a_limit_and_start_anew_after_a_long_run() -> None:
@@ -16,7 +16,7 @@ def test_delays_grow_to_a_limit_and_start_anew_after_a_long_run() -> None:
         assert restarts.is_due(now + delays[-1])
         assert not restarts.is_due(now + delays[-1] - 1)
         now += delays[-1]
-    assert delays == [0, 1_000, 2_000, 4_000, 8_000, 16_000, MAX_DELAY_MS, MAX_DELAY_MS]
+    assert delays == [0, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000]
     restarts.on_start(now)
     assert restarts.on_end(now + SETTLED_MS) == 0
 

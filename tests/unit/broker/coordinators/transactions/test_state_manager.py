@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.broker.coordinators.transactions import records
-from odradek.broker.coordinators.transactions.coordinator import COMMIT_CHECK_MS, MAX_COMMIT_CHECK_MS
+from odradek.broker.coordinators.transactions.coordinator import COMMIT_CHECK_MS
 from odradek.network.protocol.errors import ErrorCode
 from tests.support.transaction_coordinator import T0, Cluster, S
 
@@ -65,7 +65,7 @@ def test_nothing_is_answered_from_records_that_later_leaders_may_not_have(cluste
     cluster.advance(1_000)
     assert cluster.add(producer, T0) is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     cluster.log.committed = True
-    cluster.advance(MAX_COMMIT_CHECK_MS)
+    cluster.advance(COMMIT_CHECK_MS.limit)
     assert cluster.add(producer, T0) is ErrorCode.NONE
 
 
@@ -78,7 +78,7 @@ def test_no_markers_are_sent_for_an_end_that_later_leaders_may_not_have(cluster:
     cluster.deliver_markers()
     assert cluster.sent == []
     cluster.log.committed = True
-    cluster.advance(MAX_COMMIT_CHECK_MS)
+    cluster.advance(COMMIT_CHECK_MS.limit)
     cluster.deliver_markers()
     assert cluster.sent == [(1, T0, True)]
 
@@ -119,5 +119,5 @@ def test_what_is_written_while_it_is_read_counts(cluster: Cluster, monkeypatch: 
     monkeypatch.setattr(cluster.log, "is_committed", lambda partition: next(committed))
     cluster.restart(1)
     assert cluster.init().error is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-    cluster.advance(COMMIT_CHECK_MS)
+    cluster.advance(COMMIT_CHECK_MS.first)
     assert cluster.init().error is ErrorCode.NONE

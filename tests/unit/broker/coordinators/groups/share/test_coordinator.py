@@ -8,7 +8,7 @@ from odradek.broker.coordinators.groups.share.admin import ShareOffset
 from odradek.broker.coordinators.groups.share.group import ShareGroup
 from odradek.broker.coordinators.groups.share.ledger import Ledger
 from odradek.broker.coordinators.groups.share.state_jobs import MAX_JOBS
-from odradek.broker.coordinators.groups.share.upkeep import MAX_BACKOFF_MS
+from odradek.broker.coordinators.groups.share.upkeep import BACKOFF_MS
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.share_group_member_metadata_key import ShareGroupMemberMetadataKey
@@ -133,10 +133,10 @@ def test_state_is_deleted_only_when_the_topic_certainly_is(emptied):
     topic_id = emptied.topics.topic_ids["t"]
     emptied.topics.set("t", 0)
     emptied.core.on_partitions_deleted([T0, T1])
-    emptied.advance(2 * MAX_BACKOFF_MS)
+    emptied.advance(2 * BACKOFF_MS.limit)
     assert len(emptied.starts) == 2
     emptied.services.deleted_topics.add(topic_id)
-    emptied.advance(2 * MAX_BACKOFF_MS)
+    emptied.advance(2 * BACKOFF_MS.limit)
     assert (emptied.starts, emptied.owned.find("g").ledger) == ({}, Ledger())
 
 
