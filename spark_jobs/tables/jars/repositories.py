@@ -44,7 +44,10 @@ class Repository:
         return cls(url.rstrip("/"), authorization)
 
     def open(self, path: str) -> Any:
-        """The response for a file. Raises OSError, ValueError and HTTPException, which only `reason` may show."""
+        """The response for a file. Raises OSError, ValueError and HTTPException, which only `reason` may show.
+
+        `urllib` reads ``file:`` URLs and uses the proxy of the environment; urllib3 2.8 does neither.
+        """
         request = urllib.request.Request(f"{self.url}/{path}")
         if self.authorization:
             request.add_unredirected_header("Authorization", self.authorization)
