@@ -9,8 +9,6 @@ from typing import Final
 
 from odradek.timer.clock import Clock
 
-PATIENCE_MS: Final = 5_000
-
 AGAIN_MS: Final = 600_000
 LIMIT: Final = 1_000
 
@@ -49,22 +47,3 @@ class News:
 def of_error(error: BaseException) -> tuple[type[BaseException], str]:
     """What is told of an error: two of one type and text are the same."""
     return type(error), str(error)
-
-
-class Lasting(News):
-    """Failures that are normal while a broker starts or stops, and are worth a warning only if they last.
-
-    A subject is news once it has failed for `PATIENCE_MS` without `is_over`. The caller bounds the subjects.
-    """
-
-    def __init__(self, clock: Clock) -> None:
-        super().__init__(clock)
-        self._since_ms: dict[Hashable, int] = {}  # lock-free: single operations
-
-    def is_new(self, subject: Hashable, what: object = None) -> bool:
-        now_ms = self._clock.monotonic_ms()
-        return now_ms - self._since_ms.setdefault(subject, now_ms) >= PATIENCE_MS and super().is_new(subject, what)
-
-    def is_over(self, subject: Hashable) -> bool:
-        self._since_ms.pop(subject, None)
-        return super().is_over(subject)

@@ -23,13 +23,14 @@ from odradek.broker.coordinators.share.persister import (
     StoredState,
 )
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
+from odradek.timer.lasting import Lasting
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.share.state_sync")
 
 RETRY_MS = 500
-_LASTING_FAILURES = 3
-"""Fewer in a row are normal while the coordinator moves."""
+_PATIENCE_MS = 2 * RETRY_MS
+"""Failures for a shorter time are normal while the coordinator moves."""
 
 _FATAL = {
     ErrorCode.FENCED_LEADER_EPOCH: ErrorCode.NOT_LEADER_OR_FOLLOWER,
@@ -72,7 +73,7 @@ class StateSync:
         self._reads_wanted = self._reads_done = 0
         self._waiting: deque[tuple[int, Done]] = deque()
         self._is_busy = self._is_running = self._is_scheduled = False
-        self._failures = 0
+        self._failures = Lasting[ShareKey](scheduler.clock.monotonic_ms, _PATIENCE_MS)
 
     @property
     def is_current(self) -> bool:
@@ -164,7 +165,8 @@ class StateSync:
                 if is_replaced:
                     self.stored, dropped, self._waiting = before, list(self._waiting), deque()
                 self._state_epoch, self._stored_start = result.state_epoch, result.start_offset
-                self._reads_done, self._is_busy, self._failures = number, False, 0
+                self._reads_done, self._is_busy = number, False
+                self._failures.end(self._key)
         except Exception as error:  # of the log, while it looks for the start offset
             self._on_failure(ApiError(error_of(error)[0], str(error)))
             return
@@ -178,7 +180,8 @@ class StateSync:
             return
         with self._lock:
             self.stored, self._stored_start = change, start_offset
-            self._is_busy, self._failures = False, 0
+            self._is_busy = False
+            self._failures.end(self._key)
         self._finish(None)
 
     def _on_failure(self, error: ApiError) -> None:
@@ -188,10 +191,9 @@ class StateSync:
             logger.log(level, "unloading share partition %s: %s", self._owner, error)
             self.stop(ApiError(_FATAL[error.code], str(error)))
             return
-        if error.code is not ErrorCode.OFFSET_NOT_AVAILABLE:  # a search is under way
-            self._failures += 1
-            if self._failures == _LASTING_FAILURES:
-                logger.warning("cannot load or store the state of share partition %s; retrying: %s", self._owner, error)
+        is_searching = error.code is ErrorCode.OFFSET_NOT_AVAILABLE
+        if not is_searching and self._failures.is_new(self._key):
+            logger.warning("cannot load or store the state of share partition %s; retrying: %s", self._owner, error)
         self._scheduler.schedule_once("share-state-retry", self._retry, RETRY_MS)
         self._finish(ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, str(error)))
 

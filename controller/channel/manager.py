@@ -7,6 +7,7 @@ and with it its queue.
 from __future__ import annotations
 
 import logging
+import math
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable
@@ -20,8 +21,9 @@ from odradek.network.client.peer_connection import Openings, PeerConnection
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.message import Request, Response
 from odradek.network.socket_wrappers import SocketWrapper
+from odradek.timer.lasting import Lasting
 from odradek.timer.metrics import NULL_METRICS
-from odradek.timer.news import News, of_error
+from odradek.timer.news import AGAIN_MS, of_error
 from odradek.timer.worker import Worker, Workers
 
 if TYPE_CHECKING:
@@ -31,9 +33,6 @@ if TYPE_CHECKING:
 logger = logging.getLogger("controller.channel_manager")
 
 RETRY_BACKOFF_MS = 100
-_LISTEN_GRACE_NS = 5_000_000_000
-"""A broker is registered before it listens and after it has stopped to. So a connection that is refused or closed is no
-reason to warn for this long."""
 
 
 class BrokerConnection(Protocol):
@@ -71,7 +70,7 @@ class BrokerChannel:
         self._lock = threading.Lock()
         self._closed = False
         self._connection: BrokerConnection | None = None
-        self._failures = News(clock)
+        self._failures = Lasting[int](clock.monotonic_ms, again_ms=AGAIN_MS)
         name = f"Controller-{controller_id}-to-broker-{broker.id}-send-thread"
         self._worker = Worker(name, self.step, clock, interrupt=self._interrupt, workers=workers)
         self._metrics = metrics
@@ -112,9 +111,10 @@ class BrokerChannel:
             response = self._connected().call(request, version)
         except (OSError, ProtocolError) as error:
             self._disconnect()
+            # A broker is registered before it listens and after it has stopped to. No other failure is normal.
             is_absent = isinstance(error.__cause__ or error, ConnectionError)
-            is_early = is_absent and self._clock.monotonic_ns() - queued_ns < _LISTEN_GRACE_NS
-            if not self._closed and not is_early and self._failures.is_new(self.broker.id, of_error(error)):
+            lasted_ms = (self._clock.monotonic_ns() - queued_ns) / 1e6 if is_absent else math.inf
+            if not self._closed and self._failures.is_new(self.broker.id, of_error(error), lasted_ms):
                 logger.warning(
                     "Controller's connection to broker %d failed, retrying the request: %s", self.broker.id, error
                 )
@@ -122,7 +122,7 @@ class BrokerChannel:
         except Exception:
             self._disconnect()
             raise
-        self._failures.is_over(self.broker.id)
+        self._failures.end(self.broker.id)
         self._queue_time.update((self._clock.monotonic_ns() - queued_ns) / 1e6)
         with self._lock:
             if self._closed:

@@ -15,6 +15,7 @@ from odradek.controller.zk.znodes.payloads import NO_LEADER, Eligibility, Partit
 from odradek.controller.zk.znodes.registrations import LogEnd, Registration
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.replica_tags import Doubt, Report
+from odradek.timer.lasting import Lasting
 
 logger = logging.getLogger("controller.partition_state_machine")
 
@@ -188,8 +189,9 @@ class Absences:
         self._timing = timing
         self._needs_leader = needs_leader
         self._expected_until_ms = 0
-        self._failed: dict[TopicPartition, tuple[str, int]] = {}
-        """The last reason of each partition that may yet be warned of, and when that is due."""
+        self._failed: dict[TopicPartition, str] = {}
+        """The last reason of each partition that may yet be warned of."""
+        self._lasting = Lasting[TopicPartition](timing.now_ms, _PATIENCE_MS)
 
     def expect(self) -> None:
         self._expected_until_ms = self._timing.now_ms() + _PATIENCE_MS
@@ -203,15 +205,18 @@ class Absences:
         _log(logging.INFO, expected)
         if expected.keys() - self._failed.keys():
             self._timing.call_in(_PATIENCE_MS + 1, self._warn)
-        for each, reason in expected.items():
-            self._failed[each] = reason, self._failed.get(each, (reason, now_ms + _PATIENCE_MS))[1]
+        self._failed |= expected
+        for each in expected:
+            self._lasting.note(each)
 
     def note_leader(self, partition: TopicPartition) -> None:
         self._failed.pop(partition, None)
+        self._lasting.end(partition)
 
     def _warn(self) -> None:
-        now_ms = self._timing.now_ms()
-        due = {each: self._failed.pop(each)[0] for each, (_, due_ms) in list(self._failed.items()) if due_ms <= now_ms}
+        due = {each: self._failed.pop(each) for each in self._lasting.new_among(self._failed)}
+        for each in due:
+            self._lasting.end(each)
         _log(logging.WARNING, {each: reason for each, reason in due.items() if self._needs_leader(each)})
 
 

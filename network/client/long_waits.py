@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from odradek.network.client.cluster_metadata import BrokerAddress
+from odradek.timer.lasting import Lasting
 from odradek.timer.worker import Worker
 
 if TYPE_CHECKING:
@@ -26,11 +27,8 @@ Subject = BrokerAddress | str
 @dataclass(slots=True)
 class _Wait:
     subject: Subject
-    since_ms: int
     last_ms: int
     reason: str = _SILENCE
-    warned_ms: int | None = None
-    advice: str = ""
 
 
 class LongWaits:
@@ -44,6 +42,7 @@ class LongWaits:
         self._bootstrap = set(map(_name, bootstrap))
         self._lock = threading.RLock()
         self._waits: dict[str, _Wait] = {}
+        self._lasting = Lasting[str](clock.monotonic_ms, FIRST_MS, REPEAT_MS)
         self._blocked: list[Subject] = []
         self._worker: Worker | None = None
         self._has_bootstrap_responded = self._has_other_responded = False
@@ -68,7 +67,7 @@ class LongWaits:
                 self._blocked.remove(subject)
                 wait = self._waits.get(name := _name(subject))
                 if wait is not None and wait.reason == _SILENCE and name not in map(_name, self._blocked):
-                    del self._waits[name]  # the caller may work for long before it reads the response
+                    self._forget(name)  # the caller may work for long before it reads the response
 
     def note(self, subject: Subject, reason: object = None, waited_ms: int | None = None) -> None:
         """Begin or continue a wait. A caller that counts `waited_ms` itself need not report the wait's end."""
@@ -76,22 +75,20 @@ class LongWaits:
             return
         name, now = _name(subject), self._clock.monotonic_ms()
         with self._lock:
-            self._waits = {key: each for key, each in self._waits.items() if now - each.last_ms < _ABANDONED_MS}
-            wait = self._waits.setdefault(name, _Wait(subject, now, now))
+            for key in [key for key, each in self._waits.items() if now - each.last_ms >= _ABANDONED_MS]:
+                self._forget(key)
+            wait = self._waits.setdefault(name, _Wait(subject, now))
             wait.last_ms, wait.reason = now, str(reason or wait.reason)
-            waited_ms = now - wait.since_ms if waited_ms is None else waited_ms
+            waited_ms = self._lasting.note(name) if waited_ms is None else waited_ms
             advice = self._advice_for(subject)
-            is_repeated = wait.warned_ms is not None and now - wait.warned_ms < REPEAT_MS and advice == wait.advice
-            wait.advice = advice
-            if waited_ms < FIRST_MS or is_repeated:
+            if not self._lasting.is_new(name, advice, waited_ms):
                 return
-            wait.warned_ms = now
         self._warn(f"still waiting for {name} after {waited_ms // 1000} s: {wait.reason}{advice}")
 
     def responded(self, subject: Subject) -> None:
         name = _name(subject)
         with self._lock:
-            self._waits.pop(name, None)
+            self._forget(name)
             if name in self._bootstrap:
                 self._has_bootstrap_responded = True
             else:
@@ -102,6 +99,10 @@ class LongWaits:
         with self._lock:
             advice = next(filter(None, (self._advice_for(each.subject) for each in self._waits.values())), "")
         return str(failure).removesuffix(advice) + advice
+
+    def _forget(self, name: str) -> None:
+        self._waits.pop(name, None)
+        self._lasting.end(name)
 
     def _advice_for(self, subject: Subject) -> str:
         is_advertised = isinstance(subject, BrokerAddress) and _name(subject) not in self._bootstrap

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import logging
-import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import chain
@@ -22,6 +21,7 @@ from odradek.spark_jobs.connector.offsets.open_transactions import warn_of
 from odradek.spark_jobs.connector.offsets.planning import Range
 from odradek.spark_jobs.options.read import EARLIEST, ReadOptions
 from odradek.timer.clock import Clock, pause
+from odradek.timer.lasting import Lasting
 
 logger = logging.getLogger("spark_jobs.fetcher")
 
@@ -68,7 +68,7 @@ class PartitionFetcher:
         self._topic_ids = {} if topic_id is None else {range_.topic: topic_id}
         self._partition = TopicPartition(range_.topic, range_.partition)
         self._stalled_since_ms: int | None = None
-        self._warning_due_ms: float | None = None
+        self._held = Lasting[TopicPartition](clock.monotonic_ms, LASTING_MS)
 
     def __iter__(self) -> Iterator[RecordSet]:
         options, partition, offset, end = self._options, self._partition, self._range.start, self._range.end
@@ -100,7 +100,8 @@ class PartitionFetcher:
         records = data.records if isinstance(data.records, memoryview) else memoryview(b"")
         following = self._next_offset(records)
         if following is not None:
-            self._stalled_since_ms = self._warning_due_ms = None
+            self._stalled_since_ms = None
+            self._held.end(partition)
             aborted = [(each.first_offset, each.producer_id) for each in data.aborted_transactions or ()]
             return following, RecordSet(offset, records, aborted)
         if self._options.read_committed and 0 <= data.last_stable_offset <= offset < data.high_watermark:
@@ -143,12 +144,9 @@ class PartitionFetcher:
 
     def _await_transaction(self, first_offset: int) -> None:
         """A run with `read_uncommitted` has planned the range. No timeout applies, as the transaction has its own."""
-        now, self._stalled_since_ms = self._clock.monotonic_ms(), None
-        if self._warning_due_ms is None:
-            self._warning_due_ms = now + LASTING_MS
-        elif now >= self._warning_due_ms:
+        self._stalled_since_ms = None
+        if self._held.is_new(self._partition):
             warn_of({self._partition: first_offset})
-            self._warning_due_ms = math.inf
 
     def _truncated(self, end: int) -> None:
         self._on_data_loss(

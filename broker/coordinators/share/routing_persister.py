@@ -27,7 +27,8 @@ from odradek.broker.coordinators.share.persister import (
 from odradek.controller.topic_names import SHARE_TOPIC
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
-from odradek.timer.news import Lasting, News
+from odradek.timer.lasting import Lasting
+from odradek.timer.news import AGAIN_MS, News
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.share.state.persister")
@@ -73,7 +74,7 @@ class RoutingPersister:
         self._topic_lookup = threading.Lock()
         """Held from when a lookup of the state topic is scheduled until it ends."""
         self._failures = News(clock)
-        self._unreachable = Lasting(clock)
+        self._unreachable = Lasting[int](clock.monotonic_ms, again_ms=AGAIN_MS)
 
     def initialize(self, key: ShareKey, state_epoch: int, start_offset: int, on_done: Done) -> None:
         self._attempt(_Operation(wire.INITIALIZE, key, (state_epoch, start_offset), on_done))
@@ -134,7 +135,7 @@ class RoutingPersister:
             if failure is None:  # after a failure the rest is routed again, rather than waiting for the same broker
                 try:
                     outcomes = self._exchange(broker_id, batch)
-                    self._unreachable.is_over(broker_id)
+                    self._unreachable.end(broker_id)
                 except Exception as error:
                     message = f"The request to the share coordinator on broker {broker_id} failed: {error}"
                     failure = ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, message)

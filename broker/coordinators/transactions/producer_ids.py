@@ -21,7 +21,8 @@ from odradek.network.protocol.messages.allocate_producer_ids import (
     AllocateProducerIdsResponse,
 )
 from odradek.timer.clock import Clock
-from odradek.timer.news import Lasting
+from odradek.timer.lasting import Lasting
+from odradek.timer.news import AGAIN_MS
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.transactions.producer_ids")
@@ -58,7 +59,7 @@ class ProducerIdManager:
         self._next_block: ProducerIdBlock | None = None
         self._next = 0
         self._requested = False
-        self._failures = Lasting(clock)
+        self._failures = Lasting[str](clock.monotonic_ms, again_ms=AGAIN_MS)
         self.on_supplied: Callable[[], None] = lambda: None
 
     def is_supplied(self) -> bool:
@@ -95,7 +96,7 @@ class ProducerIdManager:
                 "producer-id-block", lambda: self._source.request_block(self._on_block), delay_ms=RETRY_BACKOFF_MS
             )
             return
-        self._failures.is_over("block")
+        self._failures.end("block")
         with self._lock:
             self._requested = False
             self._next_block = answer

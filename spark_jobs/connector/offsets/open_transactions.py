@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import math
 
 from odradek.client.admin.open_transactions import LASTING_MS, stop_notice
 from odradek.network.protocol.errors import ApiError
@@ -11,6 +12,7 @@ from odradek.spark_jobs.connector.offsets.planning import Offsets
 from odradek.spark_jobs.connector.offsets.resolve import TopicMetadata, latest
 from odradek.spark_jobs.options.read import Partition
 from odradek.timer.clock import Clock
+from odradek.timer.lasting import Lasting
 
 logger = logging.getLogger("spark_jobs.transactions")
 
@@ -35,17 +37,13 @@ class StreamWatch:
         self._metadata = metadata
         self._clock = clock
         self._checked_ms: int | None = None
-        self._seen: Offsets = {}
-        self._told: Offsets = {}
+        self._held = Lasting[tuple[Partition, int]](clock.monotonic_ms, LASTING_MS)
 
     def check(self, stable: Offsets) -> None:
         """Call it with the last stable offsets of each trigger. It asks the cluster at most once in `LASTING_MS`."""
-        now, is_first = self._clock.monotonic_ms(), self._checked_ms is None
-        if self._checked_ms is not None and now - self._checked_ms < LASTING_MS:
+        if self._checked_ms is not None and self._clock.monotonic_ms() - self._checked_ms < LASTING_MS:
             return
-        self._checked_ms = now
         with contextlib.suppress(ApiError):  # the planner reports a topic that was deleted meanwhile
             held = held_at(self._metadata, stable)
-            lasting = held if is_first else dict(held.items() & self._seen.items())
-            warn_of(dict(lasting.items() - self._told.items()))
-            self._seen, self._told = held, lasting
+            warn_of(dict(self._held.new_among(held.items(), math.inf if self._checked_ms is None else None)))
+        self._checked_ms = self._clock.monotonic_ms()  # read last, so that all of these have lasted by the next check

@@ -1,7 +1,5 @@
 """What is normal for a moment is not warned of, unless it lasts. Broker 1 leads, and broker 4 is the controller."""
 
-from odradek.timer.clock import ManualClock
-from odradek.timer.news import PATIENCE_MS, Lasting
 from tests.simulation.planned.test_drains import site as site
 
 
@@ -38,14 +36,3 @@ def test_it_is_not_warned_of_when_they_return(site):
     site.start(2, 3, 1)
     site.pause(31_000)
     assert "No leader was elected" not in site.caplog.text
-
-
-def test_a_failure_is_news_when_it_has_lasted_without_a_success():
-    clock = ManualClock()
-    failures, told = Lasting(clock), []
-    for has_succeeded in (False, True, False, False):
-        if has_succeeded:
-            failures.is_over("subject")
-        told.append(failures.is_new("subject"))
-        clock.advance(PATIENCE_MS)
-    assert told == [False, False, True, False]

@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Collection, Mapping
 from functools import partial
+from typing import NamedTuple
 
 from odradek.broker.coordinators.groups.assignment.metadata import TopicsView
 from odradek.broker.coordinators.groups.share.changes import ShareUpdate
@@ -18,11 +19,19 @@ from odradek.broker.coordinators.groups.share.services import ShareServices
 from odradek.broker.coordinators.groups.share.state_jobs import Finish, Outcome, StateJobs, first_error
 from odradek.broker.coordinators.share.persister import UNINITIALIZED
 from odradek.timer.backoff import Backoff
+from odradek.timer.lasting import Lasting
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.groups.share.upkeep")
 
 BACKOFF_MS = Backoff(250, 5_000)
+
+
+class _Series(NamedTuple):
+    """The rounds of a group until nothing is left to do."""
+
+    delay_ms: int
+    failures: Lasting[str]
 
 
 class Upkeep:
@@ -38,14 +47,14 @@ class Upkeep:
         """Start a round if there is anything to do."""
         with group.lock:
             if not group.is_upkeep_due:
-                self._schedule(group, 0)
+                self._schedule(group, _Series(0, Lasting(self._scheduler.clock.monotonic_ms, BACKOFF_MS.first)))
 
-    def _schedule(self, group: ShareGroup, delay_ms: int) -> None:
+    def _schedule(self, group: ShareGroup, series: _Series) -> None:
         group.is_upkeep_due = not group.is_dead and bool(
             group.ledger.deleting or self._uninitialized(group) or self._unknown_topics(group)
         )
         if group.is_upkeep_due:
-            self._scheduler.schedule_once("share-group-upkeep", partial(self._begin, group, delay_ms), delay_ms)
+            self._scheduler.schedule_once("share-group-upkeep", partial(self._begin, group, series), series.delay_ms)
 
     def _uninitialized(self, group: ShareGroup) -> Topics:
         return group.ledger.uninitialized(group.subscribed(self._topics()))
@@ -54,9 +63,9 @@ class Upkeep:
         known = self._topics().topic_names
         return {topic_id: topic.name for topic_id, topic in group.ledger.topics.items() if topic_id not in known}
 
-    def _begin(self, group: ShareGroup, delay_ms: int) -> None:
+    def _begin(self, group: ShareGroup, series: _Series) -> None:
         with group.lock:
-            self._jobs.submit(group, partial(self._initialize, group), partial(self._on_initialized, group, delay_ms))
+            self._jobs.submit(group, partial(self._initialize, group), partial(self._on_initialized, group, series))
 
     def _initialize(self, group: ShareGroup, finish: Finish) -> None:
         """Partitions that were added to a topic in use start at 0, so that none of their records is skipped."""
@@ -68,29 +77,31 @@ class Upkeep:
             finish,
         )
 
-    def _on_initialized(self, group: ShareGroup, delay_ms: int, outcome: Outcome) -> None:
-        _report(group, "initialize", outcome, delay_ms)
+    def _on_initialized(self, group: ShareGroup, series: _Series, outcome: Outcome) -> None:
+        _report(group, "initialize", outcome, series)
         unknown = self._unknown_topics(group)
         if unknown:
-            self._services.find_deleted(unknown, partial(self._clean, group, delay_ms))
+            self._services.find_deleted(unknown, partial(self._clean, group, series))
         else:
-            self._clean(group, delay_ms, ())
+            self._clean(group, series, ())
 
-    def _clean(self, group: ShareGroup, delay_ms: int, deleted: Collection[bytes]) -> None:
+    def _clean(self, group: ShareGroup, series: _Series, deleted: Collection[bytes]) -> None:
         def delete(finish: Finish) -> None:
             self._jobs.delete(group, only(group.ledger.topics, [*group.ledger.deleting, *deleted]), finish)
 
         def end(outcome: Outcome) -> None:
-            _report(group, "delete", outcome, delay_ms)
-            self._schedule(group, BACKOFF_MS.following(delay_ms))
+            _report(group, "delete", outcome, series)
+            self._schedule(group, _Series(BACKOFF_MS.following(series.delay_ms), series.failures))
 
         with group.lock:
             self._jobs.submit(group, delete, end)
 
 
-def _report(group: ShareGroup, action: str, outcome: Outcome, delay_ms: int) -> None:
-    """A first round fails while a coordinator moves, so only the second of a series warns."""
+def _report(group: ShareGroup, action: str, outcome: Outcome, series: _Series) -> None:
+    """A first round fails while a coordinator moves, so an action is warned of only when it keeps failing."""
     error = first_error(outcome)
-    if error is not None and not group.is_dead:
-        level = logging.WARNING if delay_ms == BACKOFF_MS.first else logging.DEBUG
+    if error is None:
+        series.failures.end(action)
+    elif not group.is_dead:
+        level = logging.WARNING if series.failures.is_new(action) else logging.DEBUG
         logger.log(level, "group %s: could not %s share partitions, retrying: %s", group.group_id, action, error)

@@ -14,15 +14,11 @@ from odradek.timer.clock import Clock
 class Fetcher(ClientFetcher[Fetched]):
     def __init__(self, client: ClusterClient, clock: Clock, isolation_level: int, wait_ms: int) -> None:
         super().__init__(client, clock, FetchSettings(isolation_level, wait_ms), self._visible)
-        self._held: dict[TopicPartition, tuple[int, int]] = {}
-        """The first offset of the open transaction that a partition has reached, and the time of that."""
+        self._held: dict[TopicPartition, int] = {}
 
-    def open_transactions(self, lasting_ms: int) -> dict[TopicPartition, int]:
-        """The first offsets of those at which an assigned partition has waited for this long."""
-        due_ms = self._clock.monotonic_ms() - lasting_ms
-        return {
-            each: at for each, (at, since_ms) in self._held.items() if since_ms <= due_ms and each in self.positions
-        }
+    def open_transactions(self) -> dict[TopicPartition, int]:
+        """The first offsets of those at which an assigned partition waits."""
+        return {each: at for each, at in self._held.items() if each in self.positions}
 
     def _visible(
         self, partition: TopicPartition, data: PartitionData, first: int, stop: int | None
@@ -31,6 +27,6 @@ class Fetcher(ClientFetcher[Fetched]):
         stable = data.last_stable_offset
         if not (self._settings.isolation_level and 0 <= stable <= end < data.high_watermark):
             self._held.pop(partition, None)
-        elif partition not in self._held or self._held[partition][0] != stable:
-            self._held[partition] = stable, self._clock.monotonic_ms()
+        else:
+            self._held[partition] = stable
         return end, found

@@ -17,6 +17,7 @@ from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.timer.clock import Clock
+from odradek.timer.lasting import Lasting
 
 METADATA_INTERVAL_MS = 5_000
 COMMIT_INTERVAL_MS = 1_000
@@ -51,6 +52,7 @@ class Session:
         self._delivered: Offsets = {}
         """For each assigned partition, the offset after the last record that the caller has taken."""
         self._committed: Offsets = {}
+        self._held = Lasting[tuple[TopicPartition, int]](clock.monotonic_ms, LASTING_MS)
         self._told: Offsets = {}
         """The open transactions that were last warned of."""
         self._missing_ms: dict[TopicPartition, int] = {}
@@ -83,9 +85,9 @@ class Session:
                     self._active_ms = self._clock.monotonic_ms()
             idle_ms = self._clock.monotonic_ms() - self._active_ms
             if self.idle_timeout_ms is not None and idle_ms >= self.idle_timeout_ms and self._fetcher.is_caught_up:
-                self._warn_of(self._finder.open_transactions | self._fetcher.open_transactions(0))
+                self._warn_of(self._finder.open_transactions | self._fetcher.open_transactions())
                 return
-            self._warn_of(self._fetcher.open_transactions(LASTING_MS))
+            self._warn_of(dict(self._held.new_among(self._fetcher.open_transactions().items())))
 
     def _warn_of(self, transactions: Offsets) -> None:
         if new := dict(transactions.items() - self._told.items()):

@@ -104,6 +104,19 @@ def test_a_failed_write_is_reported_and_repeated_and_a_release_waits_for_it():
     assert (waiting, leader.store.start) == ([[(2, 3, 2)]], 2)
 
 
+def test_failed_writes_are_warned_of_once_if_they_last(caplog):
+    leader, member = holding(2)
+    leader.store.is_holding = True
+    for offset in range(2):
+        caplog.clear()
+        leader.acknowledge(member, (offset, offset, ACCEPT))
+        for warnings in (0, 0, 1, 1):
+            leader.store.finish(E.REQUEST_TIMED_OUT, takes_effect=False)
+            assert caplog.text.count("cannot load or store the state") == warnings
+            leader.advance(RETRY_MS)
+        leader.store.finish()
+
+
 def test_a_new_leader_delivers_what_was_held_or_released_and_the_old_one_is_fenced():
     old, member = holding(8)
     old.acknowledge(member, (0, 0, ACCEPT), (2, 3, ACCEPT), (4, 4, RELEASE), (5, 5, REJECT))

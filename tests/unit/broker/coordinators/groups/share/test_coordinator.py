@@ -66,6 +66,14 @@ def test_a_failed_initialization_is_retried_with_the_same_start(shares):
     assert len(shares.assigned()) == 2
 
 
+def test_an_initialization_is_warned_of_once_if_it_keeps_failing(shares, caplog):
+    shares.services.errors[1] = DOWN
+    shares.assigned()
+    for warnings in (0, 1, 1):
+        assert [each.levelname for each in caplog.records].count("WARNING") == warnings
+        shares.advance(BACKOFF_MS.after(warnings + 1))
+
+
 def test_the_next_coordinator_finishes_an_initialization(shares):
     shares.services.held = []
     shares.assigned()

@@ -1,0 +1,58 @@
+"""A warning that waits: what is normal for a moment, as while a broker starts or stops, is told only if it lasts."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Collection, Hashable
+from dataclasses import dataclass
+from typing import Final, Generic, TypeVar
+
+K = TypeVar("K", bound=Hashable)
+
+PATIENCE_MS: Final = 5_000
+
+
+@dataclass(slots=True)
+class _Condition:
+    since_ms: int
+    told_ms: int | None = None
+    told: object = None
+
+
+class Lasting(Generic[K]):
+    """A subject's condition begins when it is first mentioned, and is news once it has lasted `patience_ms`.
+
+    It is news again when its description changes, or after `again_ms`. The caller bounds the subjects.
+    Lock-free, except `new_among`: a race about one subject can only repeat or delay a warning.
+    """
+
+    def __init__(self, now_ms: Callable[[], int], patience_ms: int = PATIENCE_MS, again_ms: float = math.inf) -> None:
+        self._now_ms = now_ms
+        self._patience_ms = patience_ms
+        self._again_ms = again_ms
+        self._conditions: dict[K, _Condition] = {}
+
+    def note(self, subject: K) -> int:
+        """The condition holds. Returns the milliseconds for which it has lasted."""
+        now_ms = self._now_ms()
+        return now_ms - self._conditions.setdefault(subject, _Condition(now_ms)).since_ms
+
+    def is_new(self, subject: K, what: object = None, lasted_ms: float | None = None) -> bool:
+        """The condition holds; whether to tell `what` of it now. `lasted_ms` is for a caller that knows its age."""
+        now_ms = self._now_ms()
+        known = self._conditions.setdefault(subject, _Condition(now_ms))
+        is_early = (now_ms - known.since_ms if lasted_ms is None else lasted_ms) < self._patience_ms
+        is_told = known.told_ms is not None and known.told == what and now_ms - known.told_ms < self._again_ms
+        if is_early or is_told:
+            return False
+        known.told_ms, known.told = now_ms, what
+        return True
+
+    def new_among(self, subjects: Collection[K], lasted_ms: float | None = None) -> list[K]:
+        """The conditions of these hold, and all others are over. Returns those to tell of now."""
+        self._conditions = {each: self._conditions[each] for each in subjects if each in self._conditions}
+        return [each for each in subjects if self.is_new(each, lasted_ms=lasted_ms)]
+
+    def end(self, subject: K) -> None:
+        """It is well again, and whatever comes next must last anew."""
+        self._conditions.pop(subject, None)
