@@ -10,7 +10,6 @@ SUITE = {
     "kazoo": [_SMOKE],
     "crc32c": [_SMOKE],
     "cramjam": [_CODECS],
-    "zlib-ng": [_CODECS, "tests/unit/log/records/compression/test_expansion.py"],
     "zstandard": [_CODECS, "tests/unit/log/records/compression/test_expansion.py"],
     "lz4": [_CODECS],
     "backports.zstd": [_CODECS],
@@ -21,6 +20,9 @@ SUITE = {
     "h11": ["tests/unit/broker/monitoring/http/test_server.py"],
     "msgpack": ["tests/unit/broker/console/records/test_values.py::TestMessagePack"],
     "webencodings": ["tests/unit/network/inputs/test_text_files.py"],
+    "python-dotenv": ["tests/unit/testing/test_kafka_container.py"],
+    "pyyaml": ["tests/unit/cli/terminal/test_output.py"],
+    "filelock": ["tests/cluster/test_pytest_plugin.py::test_workers_share_one_broker"],
     "pywin32": [],  # the suite `windows` tests the lowest and the newest versions of these two
     "psutil": [],
     "confluent-kafka": [_SMOKE],
