@@ -299,7 +299,7 @@ def encode_wrapper(magic: int, found: Sequence[Record], codec: int, *, timestamp
 
 def _quirky_lz4(frame: bytes) -> bytes:
     """Readers of magic 0 expect the header checksum over the frame's magic number too."""
-    from odradek.log.records.compression.xxhash32 import xxh32
+    from odradek.log.records.compression.readers import xxh32
 
     return frame[:6] + bytes(((xxh32(frame[:6]) >> 8) & 0xFF,)) + frame[7:]
 

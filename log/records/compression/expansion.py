@@ -15,9 +15,9 @@ from __future__ import annotations
 
 import struct
 import threading
+import zlib
 from collections.abc import Callable, Iterator
 from functools import lru_cache
-from importlib import import_module
 from typing import Protocol
 
 import cramjam
@@ -42,11 +42,6 @@ from odradek.log.records.compression.readers import (
     read_zstd,
     zstd,
 )
-
-try:
-    _zlib = import_module("zlib_ng.zlib_ng")
-except ImportError:  # Spark's executors do not need it
-    _zlib = import_module("zlib")
 
 QUICK_LIMIT = 1024 * 1024
 # A quick caller gets so many pieces, and one more for each so many bytes of output.
@@ -84,10 +79,10 @@ def join(pieces: Iterator[Buffer], limit: int, thorough: bool) -> bytes | None:
 
 def _expand_gzip(payload: Buffer, limit: int, thorough: bool = False, /) -> bytes | None:
     if len(payload) <= MAX_PIECE:
-        member = _zlib.decompressobj(31)
+        member = zlib.decompressobj(31)
         try:
-            plain: bytes = member.decompress(payload, limit + 1 if limit < MAX_PIECE else MAX_PIECE)
-        except _zlib.error as e:
+            plain = member.decompress(payload, limit + 1 if limit < MAX_PIECE else MAX_PIECE)
+        except zlib.error as e:
             raise DecompressionError(f"gzip: {e}") from None
         if len(plain) > limit:
             return None
@@ -183,12 +178,12 @@ class _ZstdContext(threading.local):
     content_size: Callable[[Buffer], int]
     error: type[Exception] = zstd.ZstdError
 
-    def open(self) -> Callable[[Buffer, int], bytes]:
-        # Imported at the first use: it takes memory, and Spark's executors do not need it.
-        import zstandard
+    def open(self) -> Callable[[Buffer, int], bytes] | None:
+        """None if zstandard has an older libzstd than the reader, since that may accept more damaged frames."""
+        import zstandard  # at the first use, because it takes memory
 
         if zstd.zstd_version_info > zstandard.ZSTD_VERSION:
-            raise ImportError("an older libzstd may accept damaged frames that the reader rejects")
+            return None
         self.content_size, self.error = zstandard.frame_content_size, zstandard.ZstdError
         self.decompress = zstandard.ZstdDecompressor(max_window_size=_ZSTD_MAX_WINDOW).decompress
         return self.decompress
@@ -203,8 +198,11 @@ def _expand_zstd(payload: Buffer, limit: int, thorough: bool = False, /) -> byte
     try:
         magic, flags = _zstd_start(payload)
         # zstandard ignores what follows a frame, and allocates any size that a frame declares.
-        if magic == _ZSTD_MAGIC and _zstd_frame_size(payload) == len(payload):
-            decompress = context.decompress or context.open()
+        if (
+            magic == _ZSTD_MAGIC
+            and _zstd_frame_size(payload) == len(payload)
+            and (decompress := context.decompress or context.open())
+        ):
             if not flags & _ZSTD_SIZE_FLAGS:
                 context.decompress = None
                 plain = decompress(payload, most)
@@ -217,7 +215,7 @@ def _expand_zstd(payload: Buffer, limit: int, thorough: bool = False, /) -> byte
             # A frame of known size is decoded without checks of its window. The reader does that up to ZSTD_SLICE.
             if 0 < size <= most and (flags & _ZSTD_SINGLE_SEGMENT or max(size, len(payload)) <= ZSTD_SLICE):
                 return decompress(payload, most)
-    except (struct.error, ImportError, zstd.ZstdError, context.error):
+    except (struct.error, zstd.ZstdError, context.error):
         pass
     return join(read_zstd(payload, limit), limit, thorough)
 

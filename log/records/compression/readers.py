@@ -17,10 +17,10 @@ from collections.abc import Callable, Iterator
 
 import cramjam
 import lz4.block
+import lz4.frame
 
 from odradek.log.errors import DecompressionError
 from odradek.log.records.batch import Buffer
-from odradek.log.records.compression.xxhash32 import xxh32
 
 if sys.version_info >= (3, 14):
     from compression import zstd as zstd
@@ -167,6 +167,14 @@ LZ4_HEADER = _LZ4_MAGIC + b"\x60\x40\x82"
 LZ4_STORED = 0x80000000
 _LZ4_BLOCK_SIZES = {4: 64 * 1024, 5: 256 * 1024, 6: 1024 * 1024, 7: 4 * 1024 * 1024}
 _UINT32_LE = struct.Struct("<I")
+
+
+def xxh32(data: Buffer) -> int:
+    """xxHash with 32 bits and seed 0, the checksum in lz4 frames. liblz4 ends a frame with that of its content.
+
+    That takes 1 µs for a header and 50 µs for 64 KiB. The package xxhash takes a fifth, but Spark's executors lack it.
+    """
+    return int.from_bytes(lz4.frame.compress(data, content_checksum=True)[-4:], "little")
 
 
 def read_lz4(data: Buffer, limit: int, check_header: bool = True) -> Iterator[Buffer]:

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from odradek.log.errors import DecompressionError, RecordTooLargeError, UnknownCompressionError
 from odradek.log.records.compression import readers
 from odradek.log.records.compression.codecs import Codec, codec_for, codec_named, compress, decompress, decompress_into
-from odradek.log.records.compression.xxhash32 import xxh32
+from odradek.log.records.compression.readers import xxh32
 from tests import sized
 
 CODECS = [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD]

@@ -2,7 +2,6 @@
 
 import random
 import struct
-import sys
 import tracemalloc
 from concurrent.futures import ThreadPoolExecutor
 
@@ -125,13 +124,6 @@ def test_each_thread_reuses_its_own_zstd_context(monkeypatch):
         with ThreadPoolExecutor(1) as pool:
             assert set(pool.map(EXPANDERS[4], payloads, [500] * 10)) == {text(500)}
         assert len(created) == threads
-
-
-def test_zstd_is_read_without_zstandard(monkeypatch):
-    """Spark's executors need not have it."""
-    monkeypatch.setitem(sys.modules, "zstandard", None)
-    with ThreadPoolExecutor(1) as pool:
-        assert pool.submit(decompress, 4, compress(4, b"abc")).result() == b"abc"
 
 
 def test_zstandard_is_not_used_if_its_library_is_older_than_the_readers(monkeypatch):
