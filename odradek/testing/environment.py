@@ -5,16 +5,17 @@ Security that cannot be applied is refused.
 
 from __future__ import annotations
 
+import io
 import os
 import re
 import warnings
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path, PurePosixPath
 
 from odradek.container.configuration import names
 from odradek.container.configuration.variables import joined_lines
 from odradek.errors import ClusterError
-from odradek.network.inputs.text_files import MAX_BYTES, read_text
+from odradek.network.inputs.text_files import DOTENV, MAX_BYTES, read_text
 
 _OF_LISTENER = "listener.name."
 # The cluster decides where its broker listens and keeps its data, and which mode it runs in.
@@ -30,16 +31,14 @@ _SECURITY_OPTION = re.compile(r"-D(java\.security\.(?:auth\.|krb5\.)[\w.]+|javax
 _USE_SECURITY = 'or use KafkaContainer(security="SASL_SSL")'
 _USE_JAAS = "set KAFKA_LISTENER_NAME_<LISTENER>_<MECHANISM>_SASL_JAAS_CONFIG"
 _USE_STORES = "set KAFKA_SSL_KEYSTORE_LOCATION, KAFKA_SSL_TRUSTSTORE_LOCATION and their _PASSWORD variables"
-_ENTRY = re.compile(
-    r"""
-    [ \t]*+ (?: (?:export[ \t]++)? (?P<name>[^\s=\#]++) [ \t]*+=[ \t]*+
-        (?: '(?P<single>(?:\\.|[^'\\])*+)' | "(?P<double>(?:\\.|[^"\\])*+)"
-          | (?P<bare>(?!['"\s])[^\n]*?(?<![ \t])|) ) )?
-    [ \t]*+ (?: (?<![^ \t\n]) \#[^\n]*+ )? (?:\n|\Z)
-    """,
-    re.VERBOSE | re.DOTALL | re.MULTILINE,
+_MAX_BLANKS = 1000
+"""python-dotenv takes quadratic time for a run of them: 0.3 s for 20,000."""
+_MARK = "\ud800"
+_LENIENT = re.compile(
+    r"""\\(?=[abfv]) | ['"](?=\#) | ^[^=\n]*+=[ \t]++(?=\#) | (?<=[^\S \t\n]) | (?=[^\S \t\n])""", re.X | re.M
 )
-_ESCAPES = {"n": "\n", "r": "\r", "t": "\t"}
+"""A `_MARK` after each of these keeps python-dotenv from changing a value. It would put a backspace into "C:\\bin",
+cut `A="a"#b` and `A= #b` short, and strip a no-break space."""
 _VARIABLE = re.compile(r"\$\{([^}:$]*+)(?::-([^}]*+))?\}")
 
 
@@ -48,9 +47,9 @@ def read_env_file(path: str | os.PathLike[str]) -> dict[str, str]:
 
     Raises OSError, and ValueError with the number of a line that has another form.
     """
-    text = read_text(path)
+    text = read_text(path, DOTENV)
     found: dict[str, str] = {}
-    position = expanded = 0
+    expanded = 0
 
     def value_of(used: re.Match[str]) -> str:
         nonlocal expanded
@@ -59,24 +58,24 @@ def read_env_file(path: str | os.PathLike[str]) -> dict[str, str]:
             raise ValueError(f"{os.fspath(path)}: its variables expand to more than {MAX_BYTES >> 20} MiB")
         return value
 
-    while position < len(text):
-        entry = _ENTRY.match(text, position)
-        if entry is None:
-            line = text.count("\n", 0, position) + 1
-            raise ValueError(f"{os.fspath(path)}, line {line}: expected NAME=value")
-        position = entry.end()
-        if entry["name"] is not None:
-            head, brace, tail = _value(entry).rpartition("}")  # an unclosed `${` would be searched to the end
-            found[entry["name"]] = _VARIABLE.sub(value_of, head + brace) + tail
+    for name, value in _entries(text, os.fspath(path)):
+        head, brace, tail = value.rpartition("}")  # an unclosed `${` would be searched to the end
+        found[name] = _VARIABLE.sub(value_of, head + brace) + tail
     return found
 
 
-def _value(entry: re.Match[str]) -> str:
-    if entry["single"] is not None:
-        return re.sub(r"\\([\\'])", r"\1", entry["single"])
-    if entry["double"] is not None:
-        return re.sub(r"""\\([\\'"nrt])""", lambda found: _ESCAPES.get(found[1], found[1]), entry["double"])
-    return entry["bare"]
+def _entries(text: str, path: str) -> Iterator[tuple[str, str]]:
+    """`dotenv_values` would only log a bad line, and has no limit on what variables expand to."""
+    from dotenv.parser import parse_stream
+
+    if " " * (_MAX_BLANKS + 1) in text.replace("\t", " "):
+        raise ValueError(f"{path}: it has more than {_MAX_BLANKS} blanks in a row")
+    for name, value, (entry, line), is_bad in parse_stream(io.StringIO(_LENIENT.sub(rf"\g<0>{_MARK}", text))):
+        if name is not None and value is not None:
+            yield name.replace(_MARK, ""), value.replace(_MARK, "")
+        elif is_bad or name is not None:
+            line += entry.removesuffix(entry.lstrip()).count("\n")  # the entry begins with the empty lines before it
+            raise ValueError(f"{path}, line {line}: expected NAME=value")
 
 
 def normalized(env: Mapping[str, object]) -> dict[str, str]:
