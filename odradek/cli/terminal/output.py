@@ -9,17 +9,16 @@ for a person (`note`) go to standard error, and are left out for programs.
 from __future__ import annotations
 
 import json
-import math
 import re
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, TypeVar
 
 import click
 
 from odradek.cli.terminal.table import escaped, escaped_json, print_table
-from odradek.network.inputs.json_text import RoundedFloat, exact_json
+from odradek.network.inputs.json_text import exact_json
 
 F = TypeVar("F", bound=Callable[..., Any])
 FORMS = ("table", "json", "yaml")
@@ -29,9 +28,6 @@ _FORM = "odradek.output.form"
 _SAID = "odradek.output.said"
 _LIST = "odradek.output.list"
 _WRITTEN = "odradek.output.written"
-_PLAIN = re.compile(r"[A-Za-z_][A-Za-z0-9_./-]*")
-# Words that some reader of YAML takes for something else than a text.
-_WORDS = {"null", "true", "false", "yes", "no", "on", "off", "y", "n", "nan", "inf"}
 
 
 def output_option(function: F) -> F:
@@ -142,7 +138,7 @@ def item_format(*, is_decoded: bool = False) -> Callable[[Mapping[str, object]],
     Items with decoded values are searched for numbers that have to keep their digits, which takes time.
     """
     if _own_form() != "json":
-        return lambda facts: f"---\n{to_yaml(facts)}"
+        return lambda facts: f"---\n{_written(facts, 'yaml')}"
     encoder = json.JSONEncoder(ensure_ascii=False, default=str)
     encode = partial(exact_json, encoder=encoder) if is_decoded else encoder.encode
     return lambda facts: escaped_json(encode(facts)) + "\n"
@@ -181,74 +177,7 @@ def _collected() -> list[Any]:
 
 def _written(value: object, form: str) -> str:
     if form == "yaml":
+        from odradek.cli.terminal.yaml_text import to_yaml
+
         return to_yaml(value)
     return escaped_json(json.dumps(value, indent=2, ensure_ascii=False, default=str)) + "\n"
-
-
-def to_yaml(value: object) -> str:
-    """A document of block style that ends with a line break; dicts have string keys.
-
-    Only this direction is needed, and only for what JSON has too, so it is these few lines and not a library.
-    """
-    return "".join(f"{line}\n" for line in _lines(value))
-
-
-def _lines(value: object) -> Iterator[str]:
-    if isinstance(value, dict) and value:
-        for key, item in value.items():
-            yield from _entry(f"{_scalar(str(key))}:", item)
-    elif isinstance(value, list | tuple) and value:
-        for item in value:
-            first, *rest = _lines(item)
-            yield f"- {first}"
-            yield from (f"  {line}" for line in rest)
-    else:
-        yield _scalar(value)
-
-
-def _entry(head: str, item: object) -> Iterator[str]:
-    if isinstance(item, dict | list | tuple) and item:
-        yield head
-        yield from (f"  {line}" for line in _lines(item))
-    else:
-        yield f"{head} {_scalar(item)}"
-
-
-def _scalar(value: object) -> str:
-    if value is None:
-        return "null"
-    if isinstance(value, bool):
-        return "true" if value else "false"
-    if isinstance(value, int):
-        return str(int(value))
-    if isinstance(value, float):
-        return _number(value)
-    if isinstance(value, dict):
-        return "{}"
-    if isinstance(value, list | tuple):
-        return "[]"
-    text = str(value)
-    if _PLAIN.fullmatch(text) and text.lower() not in _WORDS:
-        return text
-    return f'"{"".join(map(_character, text))}"'
-
-
-def _number(value: float) -> str:
-    if math.isnan(value):
-        return ".nan"
-    if math.isinf(value):
-        return ".inf" if value > 0 else "-.inf"
-    text = value.text.lower() if isinstance(value, RoundedFloat) else repr(value)
-    mantissa, e, exponent = text.partition("e")
-    if e and "." not in mantissa:  # YAML 1.1 reads 1e-07 as a text
-        mantissa += ".0"
-    return f"{mantissa}{e}{exponent if not e or exponent[0] in '+-' else '+' + exponent}"
-
-
-def _character(char: str) -> str:
-    if char in '"\\':
-        return f"\\{char}"
-    if char.isprintable():
-        return char
-    code = ord(char)
-    return f"\\x{code:02x}" if code < 0x100 else f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"

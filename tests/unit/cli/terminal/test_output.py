@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import math
+from http import HTTPStatus
+from pathlib import Path
 from typing import Any
 
 import click
@@ -14,8 +16,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.cli.terminal import output
-from odradek.cli.terminal.output import to_yaml
+from odradek.cli.terminal.yaml_text import to_yaml
 from odradek.client.errors import CommandError
+from odradek.network.inputs.json_text import as_written
+from odradek.network.inputs.limits import MAX_DEPTH
 
 PLAIN = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False) | st.text(),
@@ -33,6 +37,17 @@ def test_yaml_is_read_as_it_was_meant(value: Any) -> None:
 )
 def test_texts_that_look_like_something_else_stay_texts(word: str) -> None:
     assert yaml.safe_load(to_yaml({word: word})) == {word: word}
+
+
+def test_yaml_has_no_tags_aliases_or_control_characters_and_keeps_digits() -> None:
+    shared = (as_written("1.50"), as_written("12345678901234567891E2"))
+    value = {1: shared, "y": shared, "ü": Path("a\x1b\u202e\ud800"), "code": HTTPStatus.OK, "n": "0o17"}
+    numbers = "- 1.50\n- 12345678901234567891.0e+2\n"
+    assert to_yaml(value) == f'"1":\n{numbers}"y":\n{numbers}"ü": "a\\e\\u202e\\uD800"\ncode: 200\n"n": "0o17"\n'
+
+
+def test_yaml_of_the_deepest_value() -> None:
+    assert to_yaml(json.loads('{"a":' * MAX_DEPTH + "1" + "}" * MAX_DEPTH)).count("a:") == MAX_DEPTH
 
 
 def test_nan() -> None:
