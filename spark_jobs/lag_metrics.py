@@ -2,6 +2,8 @@
 
 ``prometheus_text(listener)`` gives the text; what serves it (a route of the driver's own, a file for node_exporter's
 textfile collector) is the application's.
+
+The text is written here because a driver that has Odradek as a zip has no prometheus-client.
 """
 
 from __future__ import annotations

@@ -61,7 +61,7 @@ class Front:
             text = "The registry is not served under this host name; add the name with --allowed-host"
             return _failure(RestError(Code.MISDIRECTED, text))
         if request.rel_url.raw_path == "/metrics" and request.method in ("GET", "HEAD"):
-            return web.Response(body=self._metrics.page().encode(), headers={"Content-Type": METRICS_TYPE})
+            return web.Response(body=self._metrics.page(), headers={"Content-Type": METRICS_TYPE})
         loop = asyncio.get_running_loop()
         start_s = loop.time()
         response = await self._response(request)
