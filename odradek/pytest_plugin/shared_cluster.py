@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
+
+from filelock import FileLock
 
 from odradek.cluster import Cluster, Fault, started
 from odradek.cluster.supervisor import Address, Connection
 from odradek.dev.unmocked import from_json, to_json
 from odradek.errors import ClusterError, InvalidFaultError
-from odradek.platform.files import locks
 
 _MAX_BYTES = 65_536
 
@@ -48,11 +48,12 @@ class SharedCluster(Cluster):
             tiered_storage=tiered_storage,
         )
         self._note = directory / f"{name}.json"
+        self._lock = FileLock(directory / f"{name}.lock")
         self.was_running = False
 
     def start(self, timeout: float | None = None) -> Cluster:
         """Join the cluster, or start it; all brokers serve when this returns."""
-        with self._alone():
+        with self._lock:
             self.was_running = self._join()
             if not self.was_running:
                 super().start(timeout)
@@ -76,7 +77,7 @@ class SharedCluster(Cluster):
         if self._process is not None:
             super().stop()  # it did not start
         elif self._connection is not None:
-            with self._alone():
+            with self._lock:
                 self._connection.leave()
                 self._connection = self._registry = None
 
@@ -94,12 +95,6 @@ class SharedCluster(Cluster):
             return False
         self._connection = connection
         return True
-
-    @contextlib.contextmanager
-    def _alone(self) -> Iterator[None]:
-        with self._note.with_suffix(".lock").open("w") as lock:
-            locks.flock(lock, locks.LOCK_EX)
-            yield
 
 
 def _private(path: str, flags: int) -> int:
