@@ -22,7 +22,6 @@ from odradek.dev.children.template.owner import READ_AT_START, SWITCH, TEMPLATE
 from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 from tests.support.process_table import (
-    command_of,
     descendants,
     descriptors_of,
     is_alive,
@@ -74,7 +73,7 @@ def test_each_server_is_a_process_of_its_own():
         servers = processes(first) + processes(second)
         assert [parent_of(parent_of(each)) for each in servers] == [template] * 7
         assert [os.getsid(each) for each in servers] == servers
-        assert "broker-1/server.properties" in command_of(servers[3])
+        assert "broker-1" in descriptors_of(servers[3])[2]
         assert os.listdir(f"/proc/{template}/task") == [str(template)]
         assert sorted(each.partition(":")[0] for each in descriptors_of(template).values()) == [
             *["/dev/null"] * 3,

@@ -27,7 +27,7 @@ def command_of(pid):
 
 
 def is_forked(pid):
-    return command_of(parent_of(pid)).startswith(("odradek-keeper", "odradek-template"))  # it renames itself
+    return " _template " in command_of(pid)
 
 
 def descendants(pid):

@@ -19,8 +19,6 @@ from odradek.dev.children.template.channel import CANNOT_FORK, READY, STARTED, O
 from odradek.dev.children.template.fork import Fork
 
 _INHERITED = "ODRADEK_PARENT_TEMPLATE"
-_ROOM = " " * 1024
-"""A process can only overwrite its command line, so the template's has room for those of the servers."""
 _PATIENCE_S = 20.0
 """For a template that does not respond. The first request also waits for its imports."""
 _REPLACEMENTS = 3
@@ -137,7 +135,7 @@ class Template:
         self._requests, theirs = socket.socketpair()
         with theirs:
             self._process = subprocess.Popen(
-                [*ODRADEK, "_template", str(theirs.fileno()), _ROOM],
+                [*ODRADEK, "_template", str(theirs.fileno())],
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL,  # if it fails, a program meets the same error and reports it

@@ -10,8 +10,6 @@ import select
 import signal
 import socket
 import sys
-from collections.abc import Sequence
-from pathlib import Path
 from typing import NoReturn
 
 from odradek.dev.children.parent import PARENT
@@ -31,7 +29,6 @@ def serve(descriptor: int) -> None:
     """Be the template. This returns in each server, which is then like a program that has just been started."""
     exit_if_threaded()
     os.chdir("/")
-    _set_title(["odradek-template"])
     with socket.socket(fileno=descriptor) as requests:
         requests.setblocking(True)
         channel = _fork_keepers(requests)
@@ -41,7 +38,6 @@ def serve(descriptor: int) -> None:
         order = Order.receive(channel)
         _fork_server(channel, order)
         os.setsid()
-        _set_title(order.command)
         report(channel, STARTED, os.getpid())
     _take_over(order)
 
@@ -64,7 +60,6 @@ def _fork_server(channel: socket.socket, order: Order) -> None:
     signal.pthread_sigmask(signal.SIG_BLOCK, _STOP_SIGNALS)
     if server := os.fork():
         order.close()
-        _set_title(["odradek-keeper", str(server)])
         _keep(server, channel, tied=order.tied)
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
 
@@ -102,12 +97,3 @@ def _take_over(order: Order) -> None:
     os.environ.update(order.environment)
     sys.orig_argv, sys.argv[1:] = order.command, order.command[len(ODRADEK) :]
     importlib.invalidate_caches()  # a user's module may be newer than the template
-
-
-def _set_title(words: Sequence[str]) -> None:
-    """Overwrite the command line that `ps` shows, as far as the words fit. proc(5) has the fields of its bounds."""
-    with contextlib.suppress(OSError, ValueError):
-        start, end = map(int, Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()[45:47])
-        title = b"\0".join(map(os.fsencode, words))[: end - start - 1]
-        with open("/proc/self/mem", "r+b", buffering=0) as memory:
-            os.pwrite(memory.fileno(), title.ljust(end - start, b"\0"), start)
