@@ -10,6 +10,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from odradek.platform import needs_extra
+
 MAX_CHARS = 4_096
 """A longer expression is refused."""
 _PROGRAM_BYTES = 1 << 20
@@ -30,9 +32,7 @@ def compiled(expression: str) -> Any:
     try:
         import re2
     except ImportError:
-        raise NoLinearRegexError(
-            "regular expressions require the google-re2 package; install it on the broker"
-        ) from None
+        raise NoLinearRegexError(needs_extra("to match regular expressions, the broker", "regex")) from None
     options = re2.Options()
     options.log_errors = False
     options.max_mem = _PROGRAM_BYTES

@@ -14,6 +14,7 @@ from odradek.broker.security.zookeeper_tls import zookeeper_tls
 from odradek.network.client.mechanisms import LOGIN_MODULES
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.java_options import JaasFile
+from odradek.platform import needs_extra
 
 _MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule"
 _MODULES = (_MODULE, LOGIN_MODULES["PLAIN"], LOGIN_MODULES["SCRAM-SHA-256"])
@@ -62,10 +63,7 @@ def zookeeper_login(*, needed: bool, environment: Mapping[str, str] | None = Non
     if not username or password is None:
         raise ConfigError("the ZooKeeper login module needs the options username and password")
     if importlib.util.find_spec("puresasl") is None:
-        raise ConfigError(
-            "SASL authentication to ZooKeeper needs pure-sasl; install the `zookeeper-sasl` extra: pip install "
-            "'.[zookeeper-sasl]' in a clone of Odradek"
-        )
+        raise ConfigError(needs_extra("SASL authentication to ZooKeeper", "zookeeper-sasl"))
     return {"sasl_options": {"mechanism": "DIGEST-MD5", "username": username, "password": password}}
 
 

@@ -18,7 +18,7 @@ from typing import Any
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.java_options import java_property
 from odradek.network.sasl.mechanism import SaslError
-from odradek.platform import IS_WINDOWS, left_out
+from odradek.platform import IS_WINDOWS, left_out, needs_extra
 from odradek.timer.aside import renew_aside
 
 MODULE = "com.sun.security.auth.module.Krb5LoginModule"
@@ -40,10 +40,7 @@ def library(environment: MutableMapping[str, str] | None = None) -> Any:
         import gssapi
     except ImportError as error:
         why = "" if isinstance(error, ModuleNotFoundError) and error.name == "gssapi" else f" ({error})"
-        raise JaasError(
-            f"GSSAPI needs the gssapi package{why}; install the `kerberos` extra: pip install '.[kerberos]' in a "
-            "clone of Odradek"
-        ) from None
+        raise JaasError(needs_extra(f"GSSAPI{why}", "kerberos")) from None
     return gssapi
 
 

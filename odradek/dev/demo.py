@@ -13,6 +13,7 @@ from odradek.client.errors import CommandError, MissingPrerequisiteError
 from odradek.dev.children.child import free_ports
 from odradek.dev.cluster.brokers import REPLICATION_FACTOR, DevCluster
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
+from odradek.platform import needs_extra
 from odradek.timer.clock import SystemClock
 
 TOPIC = "odradek-demo"
@@ -35,7 +36,7 @@ def run(directory: Path) -> None:
     try:
         import confluent_kafka
     except ImportError:
-        raise MissingPrerequisiteError("the demo uses confluent-kafka: pip install confluent-kafka") from None
+        raise MissingPrerequisiteError(needs_extra("the demo", "dev")) from None
     clock = SystemClock()
     started = clock.monotonic_ms()
     ports = free_ports(BROKERS + 1)

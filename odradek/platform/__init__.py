@@ -17,6 +17,11 @@ def left_out(feature: str) -> str:
     return f"{feature} is not available on Windows; {ALTERNATIVE}"
 
 
+def needs_extra(feature: str, extra: str) -> str:
+    """The line that refuses a feature whose optional packages are not installed."""
+    return f"{feature} needs the `{extra}` extra: pip install '.[{extra}]' in a clone of Odradek"
+
+
 def deny_others() -> None:
     """What this process and its children create from now on gives other users no access. The group's stays as it is.
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from odradek.platform import needs_extra
+
 _MAX_MESSAGE = 2000
 
 
@@ -36,7 +38,5 @@ class RecordError(SchemaError, ValueError):
 
 def missing(package: str) -> UnsupportedSchemaError:
     """The error for a package of the extra that is not installed."""
-    return MissingPackageError(
-        f"{package} is not installed; install the `schemas` extra: pip install '.[schemas]' in a clone of Odradek "
-        "(with Spark, on the executors too)"
-    )
+    message = needs_extra(f"{package} is not installed. This schema", "schemas")
+    return MissingPackageError(f"{message} (with Spark, on the executors too)")

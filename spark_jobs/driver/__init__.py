@@ -2,6 +2,8 @@
 
 import click
 
+from odradek.platform import needs_extra
+
 # In a click context's ``meta``: a function that names the brokers of the development cluster that runs, and the file
 # that says how to log in there, None for a cluster without security.
 RUNNING_CLUSTER = "odradek.running-cluster"
@@ -12,6 +14,6 @@ def require_spark() -> None:
     try:
         import odradek.spark_jobs.spark_versions  # noqa: F401
     except ModuleNotFoundError:
-        raise click.ClickException("PySpark is not installed: in the checkout, run pip install '.[spark]'") from None
+        raise click.ClickException(needs_extra("PySpark is not installed. This command", "spark")) from None
     except ImportError as error:
         raise click.ClickException(str(error)) from None

@@ -50,7 +50,6 @@ _CAUSES = {
     ),
     r'Cannot run program "([^"]*python[^"]*)"': f"Spark cannot start {{}}. {_CHOOSE}",
     r"Error from python worker:\n(?:  .*\n)*  (\w*Error: .*)": f"Spark's Python does not start ({{}}). {_CHOOSE}",
-    rf"ModuleNotFoundError: (.* {REMEDY})": "{}",
     r"ModuleNotFoundError: No module named '([\w.]+)'": f"Spark's Python lacks the module {{}}. Install it {REMEDY}",
 }
 """What Spark's error says about a Python, and our message for it."""

@@ -6,9 +6,11 @@ import importlib
 
 import click
 
+from odradek.platform import needs_extra
 from odradek.spark_jobs.driver import require_spark
 from odradek.spark_jobs.jobs import JOBS
 from odradek.spark_jobs.workers.archives import own_archive
+from odradek.spark_jobs.workers.libraries import lacking
 
 LAUNCHER = """\
 # Runs Odradek's built-in jobs: spark-submit [SPARK OPTIONS] THIS_FILE JOB [JOB OPTIONS]
@@ -31,8 +33,8 @@ class JobGroup(click.Group):
             module = importlib.import_module(f"odradek.spark_jobs.jobs.{cmd_name.replace('-', '_')}")
         except ImportError as error:
             require_spark()
-            remedy = ": install the `spark` extra: pip install '.[spark]' in a clone of Odradek"
-            raise click.ClickException(f"{error}{'' if own_archive() else remedy}") from None
+            message = (lacking() or str(error)) if own_archive() else needs_extra(f"{error}. This job", "spark")
+            raise click.ClickException(message) from None
         found: click.Command = module.main
         return found
 

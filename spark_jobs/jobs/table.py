@@ -15,6 +15,7 @@ import click
 
 from odradek.client.admin.topics import BROKER_DEFAULT
 from odradek.network.inputs.text_files import read_text
+from odradek.platform import needs_extra
 from odradek.spark_jobs.driver.batches import reported_errors, with_defaults
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import Files, Launch, kafka_options, pairs, spark_options, topic_options
@@ -35,6 +36,7 @@ from odradek.spark_jobs.options.read import ALL_COLUMNS, ReadOptions
 from odradek.spark_jobs.options.write import WriteOptions
 from odradek.spark_jobs.tables.jars.selection import DELTA, ICEBERG, with_jars
 from odradek.spark_jobs.tables.writing.collisions import reported_collisions
+from odradek.spark_jobs.workers.libraries import FOR_RECORDS
 
 if TYPE_CHECKING:
     from odradek.spark_jobs.tables.columns.decoding import Values
@@ -200,9 +202,8 @@ def _values(
         from odradek.spark_jobs.schemas.outages import open_for_query
         from odradek.spark_jobs.tables.columns.decoding import JsonValues, RawValues, RegistryValues
     except ImportError as error:
-        raise click.ClickException(
-            f"{error}; install the `spark` and `schemas` extras: pip install '.[spark,schemas]' in a clone of Odradek"
-        ) from None
+        extra = "spark" if error.name in FOR_RECORDS else "schemas"
+        raise click.ClickException(needs_extra(f"{error}. This job", extra)) from None
     try:
         if registry is not None:
             return RegistryValues(open_for_query(registry, **login), message, json_integers == "decimal")

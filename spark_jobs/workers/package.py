@@ -23,7 +23,7 @@ MODULES = ("pyspark_odradek.py", "pyspark_odradek_segments.py")
 LIBRARIES = ("webencodings",)
 """Small libraries in pure Python, which the zip carries so that executors need not install them."""
 _FUTURE = b"from __future__ import annotations\n"
-# No installer has checked the zip's Python or its libraries.
+# No installer has checked the zip's Python.
 _CHECK_PYTHON = b"""
 import sys
 
@@ -36,7 +36,6 @@ if sys.version_info < (3, 11):
 # The zip precedes an installed Odradek on the driver's path, and must not hide the modules that it lacks.
 _EPILOGUE = b"""
 __path__ = __import__("pkgutil").extend_path(__path__, __name__)
-__import__("importlib").import_module("odradek.spark_jobs.workers.libraries").explain_missing_libraries()
 """
 # Python imports no extension module from a zip, and executors may run on another platform.
 _LEFT_OUT = (".pyc", ".c", ".so")

@@ -22,6 +22,7 @@ from odradek.broker.config.keys.broker import BROKER_KEYS
 from odradek.broker.config.keys.definition import ConfigError, ConfigType, UpdateMode
 from odradek.controller.zk.znodes.access import ControllerMovedError
 from odradek.controller.zk.znodes.configs import ConfigConflictError
+from odradek.platform import needs_extra
 from odradek.timer.chance import Chance
 
 if TYPE_CHECKING:
@@ -147,10 +148,7 @@ def _aes(cipher: str, key: bytes, vector: bytes, data: bytes, *, encrypts: bool)
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM
         from cryptography.hazmat.primitives.padding import PKCS7
     except ImportError:
-        raise ConfigError(
-            "password.encoder.secret needs cryptography; install the `security` extra: pip install '.[security]' in "
-            "a clone of Odradek"
-        ) from None
+        raise ConfigError(needs_extra("password.encoder.secret", "security")) from None
     if "/GCM/" in cipher:
         try:
             return (AESGCM(key).encrypt if encrypts else AESGCM(key).decrypt)(vector, data, None)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.network.sasl.oauthbearer import InvalidTokenError, OAuthToken
+from odradek.platform import needs_extra
 
 if TYPE_CHECKING:
     from odradek.broker.security.sasl.jwks import KeySet
@@ -37,10 +38,7 @@ class SignedTokens:
         try:
             import jwt
         except ImportError:
-            raise ConfigError(
-                "signed OAUTHBEARER tokens need PyJWT; install the `oauth` extra: pip install '.[oauth]' in a clone "
-                "of Odradek"
-            ) from None
+            raise ConfigError(needs_extra("validating signed OAUTHBEARER tokens", "oauth")) from None
         self._jwt = jwt
         self._keys = keys
         self._rules = rules

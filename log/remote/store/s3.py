@@ -27,6 +27,7 @@ from odradek.log.remote.store.interface import (
     names_of_prefix,
 )
 from odradek.log.remote.store.probe import Unsupported
+from odradek.platform import needs_extra
 from odradek.timer.clock import Clock, pause
 from odradek.timer.news import News
 
@@ -128,7 +129,7 @@ class S3Store:
         try:
             from obstore import store
         except ImportError:
-            raise ValueError(f"{self} needs the `s3` extra: pip install '.[s3]' in a clone of Odradek") from None
+            raise ValueError(needs_extra(str(self), "s3")) from None
         settings: dict[str, Any] = {
             "prefix": prefix or None,
             "config": {

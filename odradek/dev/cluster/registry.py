@@ -26,7 +26,7 @@ from odradek.dev.polling import wait_until
 from odradek.dev.private_files import write_private
 from odradek.log.files.properties_text import format_properties
 from odradek.network.addresses import create_server
-from odradek.platform import IS_WINDOWS, left_out
+from odradek.platform import IS_WINDOWS, left_out, needs_extra
 from odradek.timer.clock import Clock
 
 if TYPE_CHECKING:
@@ -37,11 +37,7 @@ DEFAULT_PORT = 18081
 """The usual 8081 is the console port of broker 1."""
 READY = "Schema registry listening on "
 """Begins the one line that `odradek registry` writes to standard output. The URL follows."""
-NEEDS_EXTRA = (
-    left_out("the schema registry")
-    if IS_WINDOWS
-    else "the schema registry needs the `schemas` extra: pip install '.[schemas]' in a clone of Odradek"
-)
+NEEDS_EXTRA = left_out("the schema registry") if IS_WINDOWS else needs_extra("the schema registry", "schemas")
 
 _PACKAGES = ("aiohttp", "fastavro", "grpc_tools", "jsonschema", "referencing")
 _CONSOLE = "odradek.console.schema.registry."

@@ -19,6 +19,7 @@ from odradek.dev.security.client_access import ClientAccess, ClientFiles, login_
 from odradek.log.files.properties_text import format_properties, parse_properties
 from odradek.network.client.security import client_security
 from odradek.network.sasl.nonces import new_nonce
+from odradek.platform import needs_extra
 
 if TYPE_CHECKING:
     from odradek.network.socket_wrappers import SocketWrapper
@@ -133,9 +134,7 @@ def _certify(security: DevSecurity, public: Path, brokers: int, clock: Clock, ho
     try:
         from odradek.dev.security.authority import Authority
     except ImportError:
-        raise MissingPrerequisiteError(
-            "creating certificates needs the `security` extra: pip install cryptography"
-        ) from None
+        raise MissingPrerequisiteError(needs_extra("creating certificates", "security")) from None
     authority = Authority(security.directory / "authority.pem", public, clock.wall_ms())
     for broker_id in range(brokers):
         authority.provide(security.key_file(broker_id), f"broker-{broker_id}", hosts)

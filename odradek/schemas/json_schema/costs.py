@@ -39,7 +39,10 @@ class LinearPattern:
 
 @functools.lru_cache(1024)
 def linear(pattern: str) -> LinearPattern | None:
-    """Of a pattern in Python's spelling. None without RE2, or for what it lacks: backreferences, most lookarounds."""
+    """Of a pattern in Python's spelling. None for what RE2 lacks: backreferences and most lookarounds.
+
+    None for every pattern where google-re2 is absent, as it is by default on Windows and musl. Schemas must work there.
+    """
     try:
         import re2
     except ImportError:

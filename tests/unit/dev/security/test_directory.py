@@ -95,7 +95,7 @@ def test_clients_of_ours_read_the_files(tmp_path: Path) -> None:
 
 def test_without_the_library_its_cure_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(__import__("sys").modules, "odradek.dev.security.authority", None)
-    with pytest.raises(MissingPrerequisiteError, match="the `security` extra: pip install cryptography"):
+    with pytest.raises(MissingPrerequisiteError, match="creating certificates needs the `security` extra"):
         prepare("SSL", tmp_path, 1, BOOTSTRAP, ManualClock())
     shutil.rmtree(tmp_path / "security")
     assert isinstance(prepare("SASL_PLAINTEXT", tmp_path, 1, BOOTSTRAP, ManualClock()), DevSecurity)

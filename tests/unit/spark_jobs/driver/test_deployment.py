@@ -59,19 +59,24 @@ def test_the_zip_names_the_remedy_for_an_old_python(archive, tmp_path):
     assert error.startswith(f"ImportError: Odradek needs Python 3.11 or newer, and {sys.executable} is 3.10. Install")
 
 
-def test_the_zip_names_all_missing_libraries_only_for_its_own_imports(archive, tmp_path):
+def test_a_job_from_the_zip_names_all_missing_libraries_at_its_start(archive, tmp_path):
+    python = bare_python(tmp_path, without=("cramjam", "lz4"))
+    done = run(python, "-m", "odradek.spark_jobs.jobs", "segment-audit", ".", cwd=tmp_path, PYTHONPATH=archive)
+    (message,) = done.stderr.splitlines()
+    assert "lacks cramjam, lz4. Run `pip install cramjam lz4` on the driver" in message
+
+
+def test_the_zip_needs_only_the_libraries_that_the_manual_lists(archive, tmp_path):
     code = """
-import importlib.util, odradek
-try:
-    import cramjam
-except ImportError as error:
-    print(error, importlib.util.find_spec("lz4"))
-import odradek.log.records.compression.codecs
+import lz4.frame
+from odradek.log.records.compression.codecs import Codec, compress, decompress
+from odradek.spark_jobs import lag_metrics, segments, source
+print({decompress(codec, compress(codec, b"abc")) for codec in Codec})
+print(decompress(Codec.LZ4, lz4.frame.compress(b"abc", block_linked=False, block_checksum=True)))
 """
-    done = run(bare_python(tmp_path, without=("cramjam", "lz4")), "-c", code, cwd=tmp_path, PYTHONPATH=archive)
-    assert done.stdout == "No module named 'cramjam' None\n"
-    assert "lacks cramjam, lz4. Run `pip install cramjam lz4` on the driver" in done.stderr.splitlines()[-1]
-    assert f"ModuleNotFoundError: {python_trouble(Exception(done.stderr))}" == done.stderr.splitlines()[-1]
+    others = ("xxhash", "zlib_ng", "prometheus_client", "yaml", "dotenv", "filelock", "rich", "kazoo", "msgpack")
+    done = run(bare_python(tmp_path, without=others), "-c", code, cwd=tmp_path, PYTHONPATH=archive)
+    assert done.stdout == "{b'abc'}\nb'abc'\n", done.stderr
 
 
 def test_a_jobs_zip_yields_to_an_installed_odradek(tmp_path):

@@ -73,7 +73,7 @@ def test_another_secret_does_not_decode(text: str) -> None:
 
 def test_a_missing_library_is_not_reported_as_another_secret(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "cryptography.exceptions", None)
-    with pytest.raises(ConfigError, match="needs cryptography"):
+    with pytest.raises(ConfigError, match="needs the `security` extra"):
         passwords(secret=SECRET).decoded({KEY: GOLDEN[0]})
 
 

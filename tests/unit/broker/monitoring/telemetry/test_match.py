@@ -44,8 +44,8 @@ def test_every_attribute_must_match_and_the_last_expression_of_one_counts() -> N
 
 def test_without_re2_every_expression_is_refused_and_nothing_else_evaluates_it(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "re2", None)
-    with pytest.raises(MatchError, match="require the google-re2 package"):
+    with pytest.raises(MatchError, match="the broker needs the `regex` extra"):
         parse_match(["client_id=app-.*"])
-    with pytest.raises(ApiError, match="require the google-re2 package") as refused:
+    with pytest.raises(ApiError, match="the broker needs the `regex` extra") as refused:
         regex.matching("never-seen-before.*", ["topic-1"])
     assert refused.value.code is ErrorCode.INVALID_REGULAR_EXPRESSION

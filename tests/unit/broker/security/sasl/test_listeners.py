@@ -293,7 +293,7 @@ def test_what_kerberos_needs_of_a_broker(options: str, said: str) -> None:
 def test_kerberos_without_its_library(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "gssapi", None)
     settings = {JAAS.format("gssapi"): f"{KRB5} required serviceName=a;"}
-    with pytest.raises(ConfigError, match=r"gssapi package; .*pip install '\.\[kerberos\]' in a clone of Odradek$"):
+    with pytest.raises(ConfigError, match=r"GSSAPI needs the `kerberos` extra: pip install '\.\[kerberos\]'"):
         listeners(settings).settings("OUT")
 
 
