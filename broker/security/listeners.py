@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.config.listener_values import Levels, ListenerValues
 from odradek.broker.config.listeners import TLS_PROTOCOLS
+from odradek.broker.config.self_handshake import check_update, client_auth
 from odradek.broker.security.principal_mapping import NoMatchingRule, PrincipalMapper
 from odradek.broker.security.sasl.jaas_sources import java_property
 from odradek.network.server.config import ListenerConfig
@@ -46,6 +47,7 @@ class ListenerTls:
     def __init__(self, config: KafkaConfig, listener: str, security_protocol: str) -> None:
         """Raises `ConfigError`."""
         self.listener = listener
+        self._config = config
         self._values = ListenerValues(config, listener)
         self._security_protocol = security_protocol
         self._settings, self._context = self._read()
@@ -69,6 +71,7 @@ class ListenerTls:
             )
         except TlsConfigError as error:
             raise ConfigError(f"listener {self.listener}: {error}") from None
+        check_update(self._config, self.listener, self._config)
         self._settings, self._context = settings, context
         return True
 
@@ -86,16 +89,9 @@ class ListenerTls:
     def _read(self) -> tuple[TlsSettings, ssl.SSLContext]:
         try:
             settings = read_settings(self._values.__getitem__)
-            return settings, settings.server_context(self._client_auth(settings))
+            return settings, settings.server_context(client_auth(self._values, self._security_protocol))
         except TlsConfigError as error:
             raise ConfigError(f"listener {self.listener}: {error}") from None
-
-    def _client_auth(self, settings: TlsSettings) -> str:
-        """With SASL a certificate is asked for only where that is said for this very listener (KIP-684)."""
-        key = "ssl.client.auth"
-        if self._security_protocol == "SASL_SSL" and not self._values.is_own(key):
-            return "none"
-        return str(settings.values[key])
 
     def _principal(self, certificate: bytes) -> str:
         try:

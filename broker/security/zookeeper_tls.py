@@ -87,7 +87,7 @@ def zookeeper_tls(config: KafkaConfig, environment: Mapping[str, str] | None = N
     try:
         return ZooKeeperTls(_settings(values).get, authenticates=authenticates)
     except TlsConfigError as error:
-        text = str(error)
+        text = str(error).replace(" set ssl.", " set zookeeper.ssl.")
         raise ConfigError(f"zookeeper.{text}" if text.startswith("ssl.") else f"zookeeper.ssl: {text}") from None
 
 

@@ -56,6 +56,7 @@ from odradek.broker.config.dynamic.stored_passwords import StoredPasswords
 from odradek.broker.config.honoured import warnings
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys.definition import ConfigError
+from odradek.broker.config.self_handshake import check_at_start
 from odradek.broker.config.share_settings import share_warnings
 from odradek.broker.console.internals.requests import RequestWatch
 from odradek.broker.coordinators.groups.lag.exposition import GroupLag
@@ -349,6 +350,7 @@ class BrokerServer:
         self.scram_credentials = ScramCredentials(context.revocations.revoke)
         context.tokens = make_tokens(context, self.scheduler)
         self.listener_security = secure_listeners(context, self.scheduler, self.scram_credentials, self.dynamic_config)
+        check_at_start(self.config, lambda: set(self.zk.broker_ids()) <= {self.config.broker_id})
         budget = self.descriptors = DescriptorBudget(self.descriptors.limit, self.config)  # now with dynamic configs
         logger.info("the file descriptor limit of %d allows %d client connections", budget.limit, budget.clients)
         self.socket_server = self._new_socket_server(

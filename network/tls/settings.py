@@ -19,8 +19,8 @@ from odradek.network.tls.stores import (
     TYPES,
     KeyStore,
     TlsConfigError,
+    pem_certificates,
     pem_key_store,
-    pem_trust_store,
     read_key_store,
     read_trust_store,
 )
@@ -120,14 +120,18 @@ class TlsSettings:
         except ssl.SSLError as error:
             raise TlsConfigError(f"ssl.truststore: {error.reason or error}") from None
         if self.keys is not None:
-            password = self.values["ssl.key.password"] or ""
             try:
-                with _as_file(self.keys.pem) as path:
-                    context.load_cert_chain(path, password=password)
+                load_keys(context, self.keys, self.values["ssl.key.password"] or "")
             except (ssl.SSLError, ValueError) as error:
                 reason = getattr(error, "reason", None) or "check ssl.key.password"
                 raise TlsConfigError(f"ssl.keystore: the key cannot be used: {reason}") from None
         return context
+
+
+def load_keys(context: ssl.SSLContext, keys: KeyStore, password: str = "") -> None:
+    """Raises `ssl.SSLError`. OpenSSL never prompts for a password."""
+    with _as_file(keys.pem) as path:
+        context.load_cert_chain(path, password=password)
 
 
 def read_settings(value: Callable[[str], Any]) -> TlsSettings:
@@ -199,9 +203,10 @@ def _key_store(values: dict[str, Any]) -> KeyStore | None:
         return pem_key_store(key, chain)
     if location is None:
         return None
+    keys = read_key_store(location, kind, password, values["ssl.key.password"])  # first: it tells a wrong type
     if kind == "PEM" and password is not None:
         raise TlsConfigError("SSL key store password cannot be specified with PEM format, only key password may be")
-    return read_key_store(location, kind, password, values["ssl.key.password"])
+    return keys
 
 
 def _trust_store(values: dict[str, Any]) -> tuple[bytes, ...] | None:
@@ -212,12 +217,13 @@ def _trust_store(values: dict[str, Any]) -> tuple[bytes, ...] | None:
             raise TlsConfigError(f"ssl.truststore.certificates needs ssl.truststore.type PEM, not {kind}")
         if location is not None:
             raise TlsConfigError("Both SSL trust store location and separate trust certificates are specified.")
-        return pem_trust_store(text)
+        return pem_certificates(text)
     if location is None:
         return _default_trust_store()
+    trusted = read_trust_store(location, kind, password)  # first: it tells a wrong type
     if kind == "PEM" and password is not None:
         raise TlsConfigError("SSL trust store password cannot be specified for PEM format.")
-    return read_trust_store(location, kind, password)
+    return trusted
 
 
 def _default_trust_store() -> tuple[bytes, ...] | None:
@@ -227,7 +233,8 @@ def _default_trust_store() -> tuple[bytes, ...] | None:
         password = java_property(os.environ, f"{_JAVA_TRUST_STORE}Password")
         return read_trust_store(location, "JKS", password) if location else None
     except ValueError as error:
-        raise TlsConfigError(str(error).replace("ssl.truststore.location", f"-D{_JAVA_TRUST_STORE}")) from None
+        text = str(error).replace("ssl.truststore.location", f"-D{_JAVA_TRUST_STORE}")
+        raise TlsConfigError(text.replace(" set ssl.", " name it in ssl.truststore.location, and set ssl.")) from None
 
 
 def _set_protocols(context: ssl.SSLContext, names: list[str]) -> None:

@@ -11,16 +11,24 @@ import hashlib
 import hmac
 import logging
 import re
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
 from odradek.network.inputs.small_file import read_small
-from odradek.network.inputs.text_files import TextError, decode
+from odradek.network.inputs.text_files import PEM, TextError, decode
 from odradek.network.tls.certificates import CertificateError, elements
 
 logger = logging.getLogger("network.tls.stores")
 
-_BLOCK = re.compile(r"-BEGIN\s++([A-Z0-9 ]+?)-+([A-Za-z0-9+/=\s]+)-+END\s+\1-+")
+# The match ends with one dash: where files were joined without a line break, the others begin the next block.
+_BLOCK = re.compile(r"-BEGIN\s++(?P<label>[A-Z0-9 ]++)(?:-++(?P<body>[A-Za-z0-9+/=\s]++)-++END\s+(?P=label)-)?")
+_CERTIFICATE_LABELS = ("CERTIFICATE", "X509 CERTIFICATE")
+_CONVERSIONS = {"TRUSTED CERTIFICATE": "openssl x509 -clrtrust", "PKCS7": "openssl pkcs7 -print_certs"}
+"""Blocks with certificates in a form that is not read, and the command that converts each."""
+_SEQUENCE = rb"\x30(?:[\x00-\x80]|\x81.|\x82..|\x83...|\x84....)"
+_PKCS12 = re.compile(_SEQUENCE + rb"\x02\x01\x03", re.DOTALL)
+_DER = re.compile(_SEQUENCE + rb"[\x02\x06\x30]", re.DOTALL)
 _LINE = 64
 TYPES = ("JKS", "PKCS12", "PEM")
 MAX_BYTES = 4 << 20
@@ -28,6 +36,7 @@ MAX_BYTES = 4 << 20
 
 
 JKS_MAGIC: Final = b"\xfe\xed\xfe\xed"
+_JCEKS_MAGIC: Final = b"\xce\xce\xce\xce"
 _JKS_KEY: Final = 1
 _JKS_CERTIFICATE: Final = 2
 _JKS_DIGEST: Final = 20
@@ -47,14 +56,15 @@ class KeyStore:
 
     @property
     def pem(self) -> bytes:
-        return self.key + b"".join(_pem("CERTIFICATE", each) for each in self.chain)
+        return self.key + certificates_pem(self.chain)
 
 
 def read_key_store(location: str, kind: str, password: str | None, key_password: str | None) -> KeyStore:
     """Raises `TlsConfigError`."""
-    data = _read("ssl.keystore.location", location)
+    data = _read("ssl.keystore", location, kind)
     if kind == "PEM":
-        return pem_key_store(_text("ssl.keystore.location", data), None)
+        source = f"ssl.keystore.location: {location}"
+        return pem_key_store(_text(source, data), None, source, source)
     try:
         if data[:4] == JKS_MAGIC:
             store = JksStore(data, password)
@@ -68,24 +78,28 @@ def read_key_store(location: str, kind: str, password: str | None, key_password:
     return KeyStore(_pem("PRIVATE KEY", key), tuple(chain))
 
 
-def pem_key_store(key_text: str, chain_text: str | None) -> KeyStore:
-    """Of texts in PEM; without `chain_text` the certificates stand beside the key. Raises `TlsConfigError`."""
-    keys = [(label, der) for label, der in _blocks(key_text) if label.endswith("PRIVATE KEY")]
-    chain = [der for label, der in _blocks(chain_text or key_text) if label == "CERTIFICATE"]
-    if not keys and "Proc-Type: 4,ENCRYPTED" in key_text:
-        raise TlsConfigError("ssl.keystore.key: the key is not in PKCS #8; convert it with `openssl pkcs8 -topk8`")
+def pem_key_store(
+    key_text: str,
+    chain_text: str | None,
+    key_source: str = "ssl.keystore.key",
+    chain_source: str = "ssl.keystore.certificate.chain",
+) -> KeyStore:
+    """Of texts in PEM; without `chain_text` the certificates stand beside the key. The sources name the texts in
+    messages. Raises `TlsConfigError`."""
+    if "Proc-Type: 4,ENCRYPTED" in key_text:
+        raise TlsConfigError(f"{key_source}: the key is not in PKCS #8; convert it with `openssl pkcs8 -topk8`")
+    keys = list(_blocks(key_text, key_source, lambda label: label.endswith("PRIVATE KEY")))
     if len(keys) != 1:
-        raise TlsConfigError(f"ssl.keystore.key: found {len(keys)} private keys in the PEM data, expected one")
-    if not chain:
-        raise TlsConfigError("ssl.keystore.certificate.chain: no certificate found in the PEM data")
-    return KeyStore(_pem(*keys[0]), tuple(chain))
+        raise TlsConfigError(f"{key_source}: found {len(keys)} private keys in the PEM data, expected one")
+    return KeyStore(_pem(*keys[0]), pem_certificates(chain_text or key_text, chain_source))
 
 
 def read_trust_store(location: str, kind: str, password: str | None) -> tuple[bytes, ...]:
     """The trusted certificates in DER. Raises `TlsConfigError`."""
-    data = _read("ssl.truststore.location", location)
+    data = _read("ssl.truststore", location, kind)
     if kind == "PEM":
-        return pem_trust_store(_text("ssl.truststore.location", data))
+        source = f"ssl.truststore.location: {location}"
+        return pem_certificates(_text(source, data), source)
     try:
         trusted = (
             JksStore(data, password).trusted if data[:4] == JKS_MAGIC else _pkcs12_trusted(location, data, password)
@@ -97,34 +111,72 @@ def read_trust_store(location: str, kind: str, password: str | None) -> tuple[by
     return tuple(trusted)
 
 
-def pem_trust_store(text: str) -> tuple[bytes, ...]:
-    """The certificates of a text in PEM. Raises `TlsConfigError`."""
-    trusted = tuple(der for label, der in _blocks(text) if label == "CERTIFICATE")
-    if not trusted:
-        raise TlsConfigError("ssl.truststore.certificates: no certificate found in the PEM data")
-    return trusted
+def pem_certificates(text: str, source: str = "ssl.truststore.certificates") -> tuple[bytes, ...]:
+    """All certificates of a text in PEM, in DER. Raises `TlsConfigError`, which begins with `source`."""
+    found = []
+    for label, der in _blocks(text, source, lambda label: label in _CERTIFICATE_LABELS or label in _CONVERSIONS):
+        if label in _CONVERSIONS:
+            raise TlsConfigError(f"{source}: a {label} block cannot be read; convert it with `{_CONVERSIONS[label]}`")
+        found.append(der)
+    if not found:
+        raise TlsConfigError(f"{source}: no certificate found in the PEM data")
+    return tuple(found)
 
 
-def _read(key: str, location: str) -> bytes:
+def certificates_pem(certificates: Iterable[bytes]) -> bytes:
+    """Certificates in DER as the PEM that OpenSSL reads whole."""
+    return b"".join(_pem("CERTIFICATE", each) for each in certificates)
+
+
+def _read(store: str, location: str, kind: str) -> bytes:
+    """The content of a file that is of this kind. `store` is the prefix of its keys."""
     try:
-        return read_small(location, MAX_BYTES)
+        data = read_small(location, MAX_BYTES)
     except OSError as error:
-        raise TlsConfigError(f"{key}: {location} cannot be read: {error.strerror}") from None
+        raise TlsConfigError(f"{store}.location: {location} cannot be read: {error.strerror}") from None
+    if problem := _wrong_kind(data, kind, f"{store}.type"):
+        raise TlsConfigError(f"{store}.location: {location} {problem}")
+    return data
 
 
-def _text(key: str, data: bytes) -> str:
+def _wrong_kind(data: bytes, kind: str, key: str) -> str | None:
+    if data.startswith(JKS_MAGIC):
+        found = "JKS"
+    elif _PKCS12.match(data):
+        found = "PKCS12"
+    elif data.startswith(_JCEKS_MAGIC):
+        return "is a JCEKS store; convert it with `keytool -importkeystore -deststoretype PKCS12`"
+    elif b"-BEGIN" in data.replace(b"\0", b""):  # also in UTF-16
+        found = "PEM"
+    elif _DER.match(data):
+        return f"is in DER; convert it with `openssl x509 -inform DER` or `openssl pkey -inform DER`, and set {key}=PEM"
+    else:
+        return "is not a PEM, PKCS12 or JKS file" if data.strip() else "is empty"
+    return None if (found == "PEM") == (kind == "PEM") else f"is a {found} file, not {kind}; set {key}={found}"
+
+
+def _text(source: str, data: bytes) -> str:
     try:
-        return decode(data)
-    except TextError:
-        raise TlsConfigError(f"{key}: the file is not PEM text") from None
+        return decode(data, PEM)
+    except TextError as error:
+        raise TlsConfigError(f"{source}: {error}") from None
 
 
-def _blocks(text: str) -> list[tuple[str, bytes]]:
-    """What stands between BEGIN and END; on one line too, as properties files may hold it."""
-    try:
-        return [(label, base64.b64decode("".join(body.split()))) for label, body in _BLOCK.findall(text)]
-    except ValueError:
-        raise TlsConfigError("PEM is not well-formed: a block is not valid base64") from None
+def _blocks(text: str, source: str, is_wanted: Callable[[str], bool]) -> Iterator[tuple[str, bytes]]:
+    """The label and content of each wanted block, also on one line, as properties files may hold it. One that is
+    damaged is an error, unless its lines are commented out."""
+    for block in _BLOCK.finditer(text):
+        label, body, start = block["label"], block["body"], block.start()
+        if not is_wanted(label) or (body is None and text[max(start - 16, 0) : start].rstrip("- \t").endswith("#")):
+            continue
+        try:
+            der = base64.b64decode("".join((body or "").split()))
+        except ValueError:
+            der = b""
+        if not der:
+            line = text.count("\n", 0, start) + 1
+            raise TlsConfigError(f"{source}: the {label} that begins in line {line} is cut off or is not valid base64")
+        yield label, der
 
 
 def _pem(label: str, der: bytes) -> bytes:

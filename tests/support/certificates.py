@@ -91,7 +91,12 @@ class Authority:
         return path
 
     def issue(
-        self, name: str = "broker", *, hosts: tuple[str, ...] = ("localhost", "127.0.0.1"), days: int = 30
+        self,
+        name: str = "broker",
+        *,
+        hosts: tuple[str, ...] = ("localhost", "127.0.0.1"),
+        days: int = 30,
+        usages: tuple[x509.ObjectIdentifier, ...] = (),
     ) -> Identity:
         """`days` below zero: it ended that long ago."""
         key = ec.generate_private_key(ec.SECP256R1())
@@ -102,7 +107,9 @@ class Authority:
                 x509.NameAttribute(NameOID.COMMON_NAME, name),
             ]
         )
-        certificate = self._sign(subject, key.public_key(), self.certificate.subject, days=days, hosts=hosts)
+        certificate = self._sign(
+            subject, key.public_key(), self.certificate.subject, days=days, hosts=hosts, usages=usages
+        )
         return Identity(key, certificate, self.certificate)
 
     def _sign(
@@ -113,6 +120,7 @@ class Authority:
         *,
         days: int,
         hosts: tuple[str, ...] = (),
+        usages: tuple[x509.ObjectIdentifier, ...] = (),
         authority: bool = False,
     ) -> x509.Certificate:
         now = datetime.datetime.now(datetime.UTC)
@@ -129,6 +137,8 @@ class Authority:
         if hosts:
             names = [_host(each) for each in hosts]
             builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
+        if usages:
+            builder = builder.add_extension(x509.ExtendedKeyUsage(usages), critical=False)
         return builder.sign(self._key, hashes.SHA256())
 
 

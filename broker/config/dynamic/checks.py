@@ -18,6 +18,7 @@ from odradek.broker.config.keys.broker import BROKER_KEYS
 from odradek.broker.config.keys.definition import ConfigError, UpdateMode, parse_value
 from odradek.broker.config.listener_values import Levels, ListenerValues, Proposed
 from odradek.broker.config.listeners import TLS_PROTOCOLS, Endpoint
+from odradek.broker.config.self_handshake import check_update
 from odradek.network.oauth.keys import HANDLER as LOGIN_HANDLER
 from odradek.network.oauth.keys import REFRESH_KEYS
 from odradek.network.oauth.keys import URL as TOKEN_URL
@@ -68,6 +69,7 @@ def validate_own(
     values = config.merged(overrides, config.dynamic_default)
     _check_listeners(before, overrides, values, config, check_listener)
     _check_tls(overrides, values, config)
+    _check_peers(before, overrides, values, config)
     _check_values(values, own, config)
 
 
@@ -217,6 +219,17 @@ def _check_tls(overrides: Mapping[str, str], values: Mapping[str, Any], config: 
             )
         except TlsConfigError as error:
             raise ConfigError(f"Validation of dynamic config update of {prefix}* failed: {error}") from None
+
+
+def _check_peers(
+    before: Mapping[str, str], overrides: Mapping[str, str], values: Mapping[str, Any], config: KafkaConfig
+) -> None:
+    """Brokers can still connect to each other. Setting the same values again loads the files again."""
+    changed = {name for name, _ in before.items() ^ overrides.items()} or overrides.keys()
+    for endpoint in config.listeners:
+        prefixes = ("ssl.", f"listener.name.{endpoint.listener_name.lower()}.ssl.")
+        if any(name.startswith(prefixes) for name in changed):
+            check_update(config, endpoint.listener_name, Proposed(config, overrides, values))
 
 
 def _check_threads(values: Mapping[str, Any], own: Mapping[str, Any], config: KafkaConfig) -> None:

@@ -25,7 +25,10 @@ from odradek.network.client.librdkafka_keys import overlay, with_java_keys
 from odradek.network.client.mechanisms import client_mechanism
 from odradek.network.client.security import chain, client_security
 from odradek.network.dns_rebinding import host_name
+from odradek.network.inputs.text_files import PEM, TextError, read_text
 from odradek.network.sasl.login import login_wrapper
+from odradek.network.tls.settings import load_keys
+from odradek.network.tls.stores import TlsConfigError, pem_certificates, pem_key_store
 from odradek.timer.clock import Clock
 
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
@@ -160,15 +163,28 @@ def _tls(
             raise CommandError("--tls-key and --tls-ca need --tls-certificate", exit_code=2)
         return None, None
     serving = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    source = f"--tls-certificate {certificate}"
+    key_source = source if key is None else f"--tls-key {key}"
     try:
-        serving.load_cert_chain(certificate, key, password="")  # without a password, OpenSSL would prompt for one
+        chain = _pem_text(source, certificate)
+        load_keys(
+            serving, pem_key_store(chain if key is None else _pem_text(key_source, key), chain, key_source, source)
+        )
+        source = f"--tls-ca {authority}"
+        trusted = None if authority is None else b"".join(pem_certificates(_pem_text(source, authority), source))
+        return serving, ssl.create_default_context(cadata=trusted)
+    except TlsConfigError as error:
+        raise CommandError(str(error), exit_code=2) from None
     except ssl.SSLError as error:
-        problem = error.reason or "expected a PEM certificate and its unencrypted key"
-        raise CommandError(f"--tls-certificate {certificate}: {problem}", exit_code=2) from None
+        problem = error.reason or "expected PEM certificates and an unencrypted key"
+        raise CommandError(f"{source}: {problem}", exit_code=2) from None
+
+
+def _pem_text(source: str, path: Path) -> str:
     try:
-        return serving, ssl.create_default_context(cafile=authority)
-    except ssl.SSLError as error:
-        raise CommandError(f"--tls-ca {authority}: {error.reason or 'expected PEM'}", exit_code=2) from None
+        return read_text(path, PEM)
+    except TextError as error:
+        raise TlsConfigError(f"{source} is not a PEM file: {error}") from None
 
 
 def _as_user(servers: str, java: Mapping[str, str], clock: Clock) -> Callable[[str, str, str], ClusterClient]:

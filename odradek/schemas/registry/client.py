@@ -19,6 +19,7 @@ from odradek.network import http_client
 from odradek.network.inputs.json_text import parse_json
 from odradek.network.inputs.limits import load_json
 from odradek.network.inputs.text_files import MAX_BYTES, PEM, SLASHES, read_text
+from odradek.network.tls.stores import TlsConfigError, certificates_pem, pem_certificates
 from odradek.schemas.errors import RegistryError, UnknownSchemaError, UnsupportedSchemaError
 from odradek.schemas.identity import MAX_REGISTRY_ID, Guid
 from odradek.schemas.registry.patience import Patience
@@ -375,7 +376,9 @@ def open_registry(
             raise RegistryError(f"context {context!r} needs a registry URL: the folder {place} has no contexts")
         return FolderRegistry.read(place)
     try:
-        pem = None if ca is None else read_text(ca, PEM).encode("ascii", "ignore").decode()  # ssl takes only ASCII
+        pem = None if ca is None else certificates_pem(pem_certificates(read_text(ca, PEM), f"ca {ca}")).decode()
+    except TlsConfigError as error:
+        raise RegistryError(str(error)) from None
     except ValueError as error:
         raise RegistryError(f"ca {ca}: {error}") from None
     except OSError as error:

@@ -9,7 +9,7 @@ from odradek.broker.config.listeners import parse_endpoints, parse_protocol_map
 from odradek.network.sasl import jaas
 from odradek.network.sasl.scram_credential import ScramCredential
 from odradek.network.sasl.unsecured_token import UnsecuredValidator
-from odradek.network.tls.stores import pem_trust_store
+from odradek.network.tls.stores import pem_certificates
 from odradek.spark_jobs.options import read
 from tests.fuzz.parsers.documents import document
 from tests.fuzz.parsers.stored import int64
@@ -65,7 +65,7 @@ def pem(draw):
 
 
 def read_pem(data):
-    return pem_trust_store(data.decode())
+    return pem_certificates(data.decode())
 
 
 def unsecured_jwt(draw):

@@ -11,9 +11,19 @@ from typing import Any
 
 import pytest
 
+from odradek.cli.servers.registry import _tls
+from odradek.network.client.librdkafka_keys import with_java_keys
 from odradek.network.tls.client import CurrentContext
 from odradek.network.tls.settings import check_replaceable, is_current, openssl_name, read_settings
-from odradek.network.tls.stores import MAX_BYTES, TlsConfigError, pem_key_store, read_key_store, read_trust_store
+from odradek.network.tls.stores import (
+    MAX_BYTES,
+    TlsConfigError,
+    pem_certificates,
+    pem_key_store,
+    read_key_store,
+    read_trust_store,
+)
+from odradek.schemas.registry.client import open_registry
 from tests.support.certificates import PASSWORD, Authority, Identity
 from tests.support.cluster import ROOT
 
@@ -248,3 +258,59 @@ def test_a_context_follows_its_files(files: dict[str, Path], tmp_path: Path) -> 
     assert current() is first
     trust.write_text(Authority("Another").pem)
     assert [each["subject"] for each in current().get_ca_certs()] == [((("commonName", "Another"),),)]
+
+
+@pytest.mark.parametrize("joint", ["", " ", "\ufeff"])
+def test_blocks_that_are_joined_without_a_line_break(identity, authority, tmp_path, joint):
+    text = (identity.key_pem() + identity.chain_pem).replace("-----\n-----BEGIN", f"-----{joint}-----BEGIN")
+    (file := tmp_path / "all.pem").write_text(text, "utf-8")
+    whole = pem_key_store(identity.key_pem(), identity.chain_pem)
+    for values in (
+        {"ssl.keystore.location": str(file), "ssl.truststore.location": str(file)},
+        dict.fromkeys(("ssl.keystore.key", "ssl.keystore.certificate.chain", "ssl.truststore.certificates"), text),
+        with_java_keys({f"ssl.{name}.location": str(file) for name in ("ca", "certificate", "key")}),
+    ):
+        settings = read_settings({"ssl.keystore.type": "PEM", "ssl.truststore.type": "PEM", **values}.get)
+        assert (settings.keys, settings.trusted) == (whole, whole.chain)
+    assert open_registry("https://127.0.0.1:1", ca=str(file)).ca_pem == identity.chain_pem
+    assert _tls(file, None, file)[1].cert_store_stats()["x509"] == 2
+
+
+@pytest.mark.parametrize(
+    ("damage", "problem"),
+    [
+        (lambda pem: pem[:200], "CERTIFICATE that begins in line 2 is cut off"),
+        (lambda pem: pem.replace("\n", "\\n"), "CERTIFICATE that begins in line 2 is cut off or is not valid base64"),
+        (lambda pem: pem.replace("CERTIFICATE", "TRUSTED CERTIFICATE"), "convert it with `openssl x509"),
+    ],
+)
+def test_no_certificate_is_dropped_silently(authority, damage, problem):
+    with pytest.raises(TlsConfigError, match=problem):
+        pem_certificates(f"# two\n{damage(authority.pem)}\n{authority.pem}")
+
+
+def test_a_certificate_may_be_commented_out(authority):
+    commented = "".join(f"# {line}" for line in Authority().pem.splitlines(keepends=True))
+    assert pem_certificates(commented + authority.pem) == (ssl.PEM_cert_to_DER_cert(authority.pem),)
+
+
+@pytest.mark.parametrize("store", ["keystore", "truststore"])
+@pytest.mark.parametrize(("kind", "said"), [("PEM", None), ("PEM", "PKCS12"), ("JKS", "PEM"), ("PKCS12", "PEM")])
+def test_a_wrong_type_is_told_with_the_right_one(files, store, kind, said):
+    values = {f"ssl.{store}.location": str(files[kind]), f"ssl.{store}.type": said, f"ssl.{store}.password": PASSWORD}
+    with pytest.raises(TlsConfigError, match=f"is a {kind} file, not {said or 'JKS'}; set ssl.{store}.type={kind}$"):
+        read_settings(values.get)
+
+
+@pytest.mark.parametrize("said", ["JKS", "PEM"])
+def test_a_file_of_another_form_is_told(authority, tmp_path, said):
+    forms = {
+        "is in DER; convert it": ssl.PEM_cert_to_DER_cert(authority.pem),
+        "is a JCEKS store; convert it": b"\xce\xce\xce\xce\0\0\0\2",
+        "is empty": b"\n",
+        "is not a PEM, PKCS12 or JKS file": b"<html>",
+    }
+    for problem, data in forms.items():
+        (file := tmp_path / "store").write_bytes(data)
+        with pytest.raises(TlsConfigError, match=problem):
+            read_trust_store(str(file), said, None)
