@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Mapping, Sequence
 
@@ -10,6 +11,11 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.server.exit_codes import WRONG_CONFIGURATION, exit_code
 from odradek.broker.server.start_failures import config_explained
+from odradek.log.directory.processes import PROCESSES
+from odradek.network.inputs.directories import check_setting
+
+_OF_PROCESS = re.compile(rf"/(?:{PROCESSES}/|process-)\d+$")
+"""What `--processes` appends to a configured directory."""
 
 
 def parse_overrides(overrides: Sequence[str]) -> dict[str, str]:
@@ -24,7 +30,10 @@ def parse_overrides(overrides: Sequence[str]) -> dict[str, str]:
 
 
 def require_log_dirs(config: KafkaConfig) -> None:
-    """Raises `ConfigError` unless the operator has said where the records go: a reboot can erase Kafka's default."""
+    """Raises `ConfigError` unless the operator has said where the records go: a reboot can erase Kafka's default.
+
+    Each directory to write to must also be spelled as it is meant.
+    """
     if config.originals.keys().isdisjoint(("log.dirs", "log.dir")):
         former = config["log.dir"]
         raise ConfigError(
@@ -32,6 +41,13 @@ def require_log_dirs(config: KafkaConfig) -> None:
             f"directory that outlasts a reboot. If this broker has data in the former default, first run `mv {former} "
             f"DIRECTORY` with a directory that does not exist yet, or stay there with log.dirs={former}"
         )
+    key = "log.dir" if config["log.dirs"] is None else "log.dirs"
+    written = [*((key, each) for each in config.log_dirs), ("odradek.log.dir", config["odradek.log.dir"] or "")]
+    try:
+        for name, path in written:
+            check_setting(name, _OF_PROCESS.sub("", path))
+    except ValueError as error:
+        raise ConfigError(str(error)) from None
 
 
 def warn_of_unknown(overrides: Sequence[str], config: KafkaConfig) -> None:

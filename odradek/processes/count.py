@@ -76,7 +76,8 @@ def supervised_config(properties: Mapping[str, str], count: int) -> KafkaConfig 
 
 def _log_dirs(properties: Mapping[str, str]) -> list[str]:
     """Resolves no other placeholder, because a secret may come from a pipe, which can be read once."""
-    needed = {key: value for key, value in properties.items() if key.startswith(("log.dir", "config.providers"))}
+    prefixes = ("log.dir", "odradek.log.dir", "config.providers")
+    needed = {key: value for key, value in properties.items() if key.startswith(prefixes)}
     config = KafkaConfig({"zookeeper.connect": "unused", **needed})
     require_log_dirs(config)
     return config.log_dirs

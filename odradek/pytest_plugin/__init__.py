@@ -356,6 +356,7 @@ def kafka(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
 
 
 def _session_cluster(config: pytest.Config, directory: Path, settings: Settings) -> SharedCluster:
+    from odradek.network.inputs.directories import check_argument
     from odradek.pytest_plugin.shared_cluster import SharedCluster, WorkersCluster
 
     name, kind = _name_of(settings), SharedCluster
@@ -366,6 +367,7 @@ def _session_cluster(config: pytest.Config, directory: Path, settings: Settings)
         elif worker["workercount"] > 1:
             kind = WorkersCluster
     data = _option(config, "kafka_data_dir")
+    check_argument("kafka_data_dir", data)
     return kind(
         directory,
         name,

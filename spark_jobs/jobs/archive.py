@@ -17,6 +17,7 @@ from typing import Any
 
 import click
 
+from odradek.network.inputs.directories import checked_option
 from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.spark_jobs.driver.batches import reported_errors, run_batches, with_defaults
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
@@ -287,7 +288,7 @@ def summary(spark: Any, path: str) -> list[dict[str, Any]]:
 
 
 @click.command("archive")
-@click.argument("path")
+@click.argument("path", callback=checked_option)
 @topic_options
 @format_option
 @click.option("--every", metavar="INTERVAL", help="Run continuously, one batch per interval, such as '1 minute'.")

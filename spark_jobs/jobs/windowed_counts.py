@@ -10,6 +10,7 @@ from typing import Any
 
 import click
 
+from odradek.network.inputs.directories import checked_option
 from odradek.spark_jobs.driver.batches import await_open_transactions
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import Files, Launch, kafka_options, say, spark_options
@@ -68,7 +69,12 @@ def start(frame: Any, sink_options: dict[str, str], *, mode: str, checkpoint: st
 @click.command("windowed-counts")
 @click.argument("topic")
 @click.argument("output")
-@click.option("--checkpoint", required=True, help="Checkpoint directory for the query's offsets and state.")
+@click.option(
+    "--checkpoint",
+    required=True,
+    callback=checked_option,
+    help="Checkpoint directory for the query's offsets and state.",
+)
 @click.option("--window", default="1 minute", show_default=True, help="Window duration.")
 @click.option("--slide", help="Interval between the starts of sliding windows. Default: tumbling windows.")
 @click.option(

@@ -33,6 +33,7 @@ from odradek.dev.discovery.channel import publish
 from odradek.dev.discovery.detach import READY, DetachedOutput, start_detached
 from odradek.dev.discovery.running import TEMPORARY_PREFIX, RunningCluster, is_asked_to_stop, noted, running_clusters
 from odradek.dev.supervisor import DEFAULT, JAVA, PLAINTEXT, PROTOCOLS, SECURE, Plan, Supervisor
+from odradek.network.inputs.directories import checked_option
 from odradek.platform.files import temporary_directory
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
@@ -53,6 +54,7 @@ _LOOK_MS = 500
 @click.option(
     "--data-dir",
     type=click.Path(path_type=Path, file_okay=False),
+    callback=checked_option,
     help="Directory for persistent data. Default: a temporary directory.",
 )
 @click.option("--zookeeper", metavar="HOST:PORT", help="Use this ZooKeeper instead of starting one.")

@@ -8,6 +8,7 @@ from pathlib import Path
 import click
 
 from odradek.client.errors import CommandError
+from odradek.network.inputs.directories import checked_option
 
 
 @click.command("zookeeper")
@@ -15,7 +16,12 @@ from odradek.client.errors import CommandError
 @click.option(
     "--port", default=2181, show_default=True, type=click.IntRange(0, 65535), help="Client port; 0 selects a free port."
 )
-@click.option("--data-dir", type=click.Path(path_type=Path, file_okay=False), help="Directory for persistent data.")
+@click.option(
+    "--data-dir",
+    type=click.Path(path_type=Path, file_okay=False),
+    callback=checked_option,
+    help="Directory for persistent data.",
+)
 @click.option("--in-memory", is_flag=True, help="Keep nothing after the stop. This is the default with --port 0.")
 @click.option(
     "--java",

@@ -13,6 +13,7 @@ from odradek.container.plan import Plan, RefusedError, has_placeholder, items
 from odradek.log.directory.files import EMBEDDED_ZOOKEEPER, LOST_AND_FOUND
 from odradek.log.directory.life_note import NOTE_FILE
 from odradek.log.files.meta_properties import META_PROPERTIES
+from odradek.network.inputs.directories import check_setting
 from odradek.timer.plurals import counted
 
 OWN = "/var/lib/odradek/data"
@@ -37,6 +38,12 @@ def choose(plan: Plan) -> None:
     configured = plan.settings.get("log.dirs", "").strip()
     if has_placeholder(configured) or (not configured and has_placeholder(plan.settings.get("log.dir", ""))):
         return
+    key = "log.dirs" if configured else "log.dir"
+    try:
+        for path in items(plan.settings.get(key, "")):
+            check_setting(key, path)
+    except ValueError as error:
+        raise RefusedError(str(error)) from None
     own = plan.layout.path(OWN)
     candidates = _candidates(plan, adopt=not configured)
     if configured:

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import click
 
+from odradek.network.inputs.directories import check_setting
 from odradek.spark_jobs.driver.session import say
 from odradek.spark_jobs.tables.jars.checksums import SHA256
 from odradek.spark_jobs.tables.jars.repositories import REPOSITORY_VARIABLE, Repository, reason, repositories
@@ -29,9 +30,14 @@ class _ChecksumError(Exception):
 
 
 def jar_directory() -> Path:
-    """The directory that holds the downloaded jars."""
+    """The directory that holds the downloaded jars. Raises click.ClickException."""
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
-    return Path(os.environ.get(DIRECTORY_VARIABLE) or cache / "odradek" / "jars").absolute()
+    given = os.environ.get(DIRECTORY_VARIABLE, "")
+    try:
+        check_setting(DIRECTORY_VARIABLE, given)
+    except ValueError as error:
+        raise click.ClickException(str(error)) from None
+    return Path(given or cache / "odradek" / "jars").absolute()
 
 
 def local_jars(coordinates: Sequence[str], spark_repositories: str = "") -> list[Path]:

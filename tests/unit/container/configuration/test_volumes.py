@@ -91,3 +91,10 @@ def test_a_partition_of_another_user_is_reported(container, monkeypatch):
     with pytest.raises(RefusedError, match=f'orders-0 belongs to user {owner}. Add `user: "{owner}"`'):
         volumes.check_writable([directory])
     assert len(volumes.check_writable([directory, container.path("/new/logs")])) == 1
+
+
+@pytest.mark.parametrize("variable", ["KAFKA_LOG_DIRS", "KAFKA_LOG_DIR"])
+@pytest.mark.parametrize("path", ["~/data", '"/data"', "/data # the large disk"])
+def test_a_path_that_is_spelled_for_a_shell_is_refused(container, variable, path):
+    with pytest.raises(RefusedError, match=r"^log\.dirs?: the path"):
+        container.plan(**{variable: path})
