@@ -149,6 +149,12 @@ class LogConfig:
                 raise ValueError(f"invalid value {text!r} for {key}: {e}") from None
         return replace(defaults or cls(), **changes)
 
+    @classmethod
+    def from_json(cls, values: dict[str, Any]) -> LogConfig:
+        """Settings that a helper process has received."""
+        typed: dict[str, Any] = {"cleanup_policy": frozenset(values["cleanup_policy"])}
+        return cls(**values | typed)
+
 
 def _boolean(text: str) -> bool:
     lowered = text.lower()

@@ -17,11 +17,12 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from odradek.log.config import LogConfig
-from odradek.log.partition.conversion_process import MAX_FILES, ConversionProcess, ConversionProcessDiedError
+from odradek.log.partition.conversion_process import MAX_FILES, ConversionProcess
 from odradek.log.partition.down_conversion import Convert, Converted, Source, convert_here
 from odradek.log.records.append_types import UpConverted
 from odradek.log.records.batch import Buffer
 from odradek.log.records.old_formats import iter_entries
+from odradek.platform.helper_process import HelperError
 from odradek.timer.clock import Clock
 from odradek.timer.worker import Worker, Workers
 
@@ -145,7 +146,7 @@ class ConversionQueue:
         if self._clock.monotonic_ms() >= self._not_before_ms:
             try:
                 converted = work()
-            except ConversionProcessDiedError as error:
+            except HelperError as error:
                 if self._worker.is_stopping:
                     raise
                 self._died(error)
@@ -154,7 +155,7 @@ class ConversionQueue:
                 return converted
         return otherwise()
 
-    def _died(self, error: ConversionProcessDiedError) -> None:
+    def _died(self, error: HelperError) -> None:
         if not self._backoff_ms:
             logger.warning("%s; converting in the broker process until a new conversion process is available", error)
         self._backoff_ms = min(2 * self._backoff_ms or BACKOFF_MS, MAX_BACKOFF_MS)

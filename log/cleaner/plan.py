@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from odradek.log.cleaner.cleanable import LogToClean
 from odradek.log.cleaner.survivors import LastRecord
@@ -62,6 +63,23 @@ class CleaningPlan:
     io_buffer_size: int
     removable_below: int = MAX_INT64
     start_offset: int = 0
+
+    @staticmethod
+    def from_json(values: dict[str, Any]) -> CleaningPlan:
+        """A plan that a helper process has received."""
+
+        def aborted(rows: list[list[int]]) -> list[AbortedTxn]:
+            return [AbortedTxn(*row) for row in rows]
+
+        typed: dict[str, Any] = {
+            "topic_partition": TopicPartition(*values["topic_partition"]),
+            "config": LogConfig.from_json(values["config"]),
+            "dirty": [DirtySegment(**each) for each in values["dirty"]],
+            "dirty_aborted": aborted(values["dirty_aborted"]),
+            "segments": [SourceSegment(**each | {"aborted": aborted(each["aborted"])}) for each in values["segments"]],
+            "last_records": {int(producer): LastRecord(*row) for producer, row in values["last_records"].items()},
+        }
+        return CleaningPlan(**values | typed)
 
 
 def plan_cleaning(

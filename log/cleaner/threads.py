@@ -11,13 +11,14 @@ from functools import partial
 from odradek.log.cleaner.cleanable import LogToClean
 from odradek.log.cleaner.cleaning_pass import Cleaner, Run, run_here
 from odradek.log.cleaner.manager import CleanerManager
-from odradek.log.cleaner.process import MIN_BYTES, CleaningProcess, CleaningProcessDiedError
+from odradek.log.cleaner.process import MIN_BYTES, CleaningProcess
 from odradek.log.cleaner.survivors import CleanerStats
 from odradek.log.deletion.retention import delete_old_segments
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogCleaningAbortedError, LogError, StorageError
 from odradek.log.partition.damage import suspect
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
+from odradek.platform.helper_process import HelperError
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.worker import OnError, Worker, Workers
@@ -267,7 +268,7 @@ class LogCleaner:
                 process = self._processes[number] = CleaningProcess(self.config.max_io_bytes_per_second)
             try:
                 return self._cleaner(process.run, check_space).clean(target, now)
-            except CleaningProcessDiedError as error:
+            except HelperError as error:
                 # Anew, from a new plan: some of its segments may be in place already.
                 logger.warning("%s: %s; cleaning the log in the broker process instead", target.topic_partition, error)
         return self._cleaner(run_here, check_space).clean(target, now)

@@ -4,7 +4,6 @@ so a bare count of descriptors fails now and then."""
 from __future__ import annotations
 
 import os
-import sys
 from contextlib import suppress
 from pathlib import Path
 
@@ -12,25 +11,18 @@ from tests.support.platforms import path_of
 
 _IN_MEMORY = "/memfd:"
 _TASKS = Path("/proc/self/task")
-_OF_PACKETS = "0005"  # SOCK_SEQPACKET in the type column of /proc/net/unix
 
 
 def open_files(folder: Path) -> set[tuple[int, str]]:
-    """Descriptors of this process for files below `folder`, files in memory and sockets of packets, each with what it
-    is: kinds that no client has. What `later - before` holds has been opened in between."""
-    packets = _sockets_of_packets() if sys.platform == "linux" else set()
+    """Descriptors of this process for files below `folder` and for files in memory, each with what it is: kinds that no
+    client has. What `later - before` holds has been opened in between."""
     found = set()
     for name in os.listdir("/dev/fd"):
         with suppress(OSError):  # it is closed meanwhile, or on macOS has no path
             target = str(path_of(int(name)))
-            if target.startswith((f"{folder}/", _IN_MEMORY)) or target in packets:
+            if target.startswith((f"{folder}/", _IN_MEMORY)):
                 found.add((int(name), target))
     return found
-
-
-def _sockets_of_packets() -> set[str]:
-    rows = (line.split() for line in Path("/proc/self/net/unix").read_text().splitlines()[1:])
-    return {f"socket:[{row[6]}]" for row in rows if row[4] == _OF_PACKETS}
 
 
 def librdkafka_threads() -> set[tuple[int, str]]:

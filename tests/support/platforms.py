@@ -14,7 +14,7 @@ def linux_only(reason):
     return pytest.mark.skipif(sys.platform != "linux", reason=f"Linux only: {reason}")
 
 
-NEEDS_CONVERSION_PROCESS = linux_only("brokers start the conversion process only there; it needs SEQPACKET sockets")
+NEEDS_CONVERSION_PROCESS = linux_only("brokers start the conversion process only there; it needs files in memory")
 
 
 def path_of(fd):

@@ -62,6 +62,7 @@ THREADS = {
     "log/recovery/log_dir_loading.py": 2,
     "odradek/registry/server.py": 1,  # the blocking client's calls, off the event loop
     "odradek/cluster/waiting.py": 1,  # the same for a user's event loop
+    "odradek/registry/formats/pool.py": 1,  # the same for the calls on helper processes
     "spark_jobs/connector/patches/stopped_writes.py": 1,  # waits in the JVM for the end of a user's query
     "spark_jobs/connector/patches/program.py": 1,  # aborts a write, side by side with the others when the program ends
     "spark_jobs/connector/patches/sigterm.py": 1,  # waits for the signal

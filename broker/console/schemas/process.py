@@ -1,7 +1,7 @@
-"""The child process of `SchemaWorker`, and the messages on the socket that is its standard input.
+"""The helper process of `SchemaWorker`.
 
-The first request is the JSON of `Settings`; each later one is a framed key or value to decode, or a JSON object for
-`Catalog`. Responses are JSON, not pickles, because this process handles untrusted data.
+The first request's value is the `Settings`. Each later one has a framed key or value to decode as its data, or an
+object for `Catalog` as its value. A response's value is an `Outcome` and the number of JSON values in its data.
 """
 
 from __future__ import annotations
@@ -9,17 +9,12 @@ from __future__ import annotations
 import contextlib
 import importlib
 import json
-import struct
 from enum import IntEnum
-from typing import BinaryIO, NamedTuple
+from typing import Any, NamedTuple
 
 from odradek.network.inputs.limits import measure
-from odradek.platform.limited_process import (
-    read_request,
-    respond,
-    run_limited,
-    set_alarm,
-)
+from odradek.platform.helper_link import Message
+from odradek.platform.helper_process import Parent, run_helper
 from odradek.schemas.depth import MAX_DEPTH, TOO_DEEP
 from odradek.schemas.errors import RegistryError, SchemaError
 from odradek.schemas.registry.client import HttpRegistry, open_registry
@@ -28,8 +23,6 @@ from odradek.schemas.values import ValueDecoder
 MAX_RESULT_BYTES = 1 << 20
 MAX_RESULT_VALUES = 100_000
 MAX_CATALOG_BYTES = 8 << 20
-START_MS = 60_000
-"""How long the process may take to become ready."""
 _LIBRARIES = (
     "fastavro",
     "google.protobuf.descriptor_pb2",
@@ -40,12 +33,9 @@ _LIBRARIES = (
     "re2",
 )
 
-RESPONSE = struct.Struct(">BII")
-"""The outcome, the number of JSON values in the body, and its length."""
-
 
 class Outcome(IntEnum):
-    """With DONE, the body is the JSON of a `Decoded`, or empty after the settings. Otherwise it is the reason."""
+    """With DONE, the data is the JSON of a `Decoded`, or empty after the settings. Otherwise it is the reason."""
 
     DONE = 0
     BAD_RECORD = 1
@@ -59,14 +49,13 @@ class Settings(NamedTuple):
     user: str | None
     password: str | None
     ca: str | None
-    record_ms: int
 
 
-def _response(outcome: Outcome, body: bytes, values: int = 0) -> bytes:
-    return RESPONSE.pack(outcome, values, len(body)) + body
+def _response(outcome: Outcome, body: bytes, values: int = 0) -> Message:
+    return Message((outcome, values), body)
 
 
-def _decode(decoder: ValueDecoder, data: bytes) -> bytes:
+def _decode(decoder: ValueDecoder, data: bytes) -> Message:
     try:
         decoded = decoder.decode(data)
     except SchemaError as error:
@@ -85,10 +74,10 @@ def _decode(decoder: ValueDecoder, data: bytes) -> bytes:
     return _response(Outcome.DONE, body, values)
 
 
-def _look_up(registry: HttpRegistry, request: bytes) -> bytes:
+def _look_up(registry: HttpRegistry, request: dict[str, Any]) -> Message:
     from odradek.broker.console.schemas.catalog import Catalog
 
-    response = Catalog(registry.url, registry.user, registry.password, registry.ca_pem).respond(json.loads(request))
+    response = Catalog(registry.url, registry.user, registry.password, registry.ca_pem).respond(request)
     body = json.dumps(response, separators=(",", ":")).encode()
     if len(body) > MAX_CATALOG_BYTES:
         return _response(Outcome.BAD_RECORD, f"the result is larger than {MAX_CATALOG_BYTES >> 20} MiB".encode())
@@ -102,30 +91,23 @@ def _load_libraries() -> None:
             importlib.import_module(name)
 
 
-def _serve(requests: BinaryIO, responses: BinaryIO) -> None:
-    settings = Settings(*json.loads(read_request(requests)))
-    set_alarm(START_MS)
+def _serve(broker: Parent) -> None:
+    settings = Settings(*broker.receive().value)
     _load_libraries()
     try:
         registry = open_registry(settings.registry, user=settings.user, password=settings.password, ca=settings.ca)
     except RegistryError as error:
-        respond(responses, _response(Outcome.BAD_REGISTRY, str(error).encode()))
+        broker.respond(_response(Outcome.BAD_REGISTRY, str(error).encode()))
         return
     decoder = ValueDecoder(registry)
-    respond(responses, _response(Outcome.DONE, b""))
+    broker.respond(_response(Outcome.DONE, b""))
     while True:
-        data = read_request(requests)
-        set_alarm(settings.record_ms)
-        if data.startswith(b"{") and isinstance(registry, HttpRegistry):
-            respond(responses, _look_up(registry, data))
+        request = broker.receive()
+        if request.value is not None and isinstance(registry, HttpRegistry):
+            broker.respond(_look_up(registry, request.value))
         else:
-            respond(responses, _decode(decoder, data))
-
-
-def main() -> None:
-    """Serve the broker until it closes the socket."""
-    run_limited(_serve)
+            broker.respond(_decode(decoder, request.data))
 
 
 if __name__ == "__main__":
-    main()
+    run_helper(_serve, is_limited=True)

@@ -3,26 +3,16 @@
 from __future__ import annotations
 
 import json
-import signal
-import socket
-import subprocess
 import threading
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from odradek.broker.console.schemas.process import (
-    MAX_CATALOG_BYTES,
-    MAX_RESULT_BYTES,
-    RESPONSE,
-    START_MS,
-    Outcome,
-    Settings,
-)
+from odradek.broker.console.schemas.process import MAX_CATALOG_BYTES, MAX_RESULT_BYTES, Outcome, Settings
 from odradek.platform import IS_WINDOWS, left_out
-from odradek.platform.helper_process import reap, start_helper
-from odradek.platform.limited_process import MEMORY_BYTES, OUT_OF_MEMORY, REQUEST
+from odradek.platform.helper_link import Message
+from odradek.platform.helper_process import MEMORY_BYTES, Helper, HelperError
 from odradek.schemas.framing import NOT_FRAMED
 from odradek.schemas.identity import head, split
 from odradek.schemas.values import Decoded
@@ -30,6 +20,8 @@ from odradek.timer.clock import SystemClock
 
 DEADLINE_MS = 5_000
 RECORD_MS = 3_000
+START_MS = 60_000
+"""How long the process may take to become ready."""
 MAX_INPUT_BYTES = 8 << 20
 MAX_CALL_BYTES = 8 << 20
 MAX_CALL_VALUES = 500_000
@@ -40,10 +32,6 @@ _NO_TIME = "not decoded: the request reached its time limit"
 _NO_SPACE = "not decoded: the request reached its size limit"
 _TIMED_OUT = "decoding timed out: the registry does not respond, or the record is too expensive to decode"
 _NO_RESPONSE = "the request timed out: the schema registry does not respond, or the schema is too expensive"
-
-
-class _ChildError(Exception):
-    """The child process has been ended, or has no result. The message is the reason."""
 
 
 @dataclass
@@ -75,18 +63,17 @@ class SchemaWorker:
         deadline_ms: int = DEADLINE_MS,
         record_ms: int = RECORD_MS,
     ) -> None:
-        self._settings = Settings(registry, user, password, ca, record_ms)
+        self._settings = Settings(registry, user, password, ca)
+        self._record_ms = record_ms
         self._deadline_ms = deadline_ms
         self._clock = SystemClock()
         self._lock = threading.Lock()
-        self._child: tuple[subprocess.Popen[bytes], socket.socket] | None = None
-        self._is_closed = False
+        self._helper = Helper("odradek.broker.console.schemas.process", "the decoding process")
 
     @property
     def pid(self) -> int | None:
         """The process id of the child, if there is one."""
-        child = self._child
-        return None if child is None else child[0].pid
+        return self._helper.pid
 
     def decode_many(self, datas: Sequence[bytes]) -> list[Decoded | str]:
         """For each value its decoded form, or the reason why it has none."""
@@ -108,61 +95,53 @@ class SchemaWorker:
         if self._lock.acquire(timeout=self._deadline_ms / 1000):
             try:
                 return self._ask(request, call)
-            except _ChildError as error:
-                reason = _NO_RESPONSE if str(error) == _TIMED_OUT else str(error)
+            except HelperError as error:
+                reason = self._reason(error, _NO_RESPONSE)
             finally:
                 self._lock.release()
         return {"error": reason, "kind": "process", "revealed": []}
 
     def _ask(self, request: dict[str, Any], call: _Call) -> dict[str, Any]:
-        connection = None if self._is_closed else self._connection(call)
-        if connection is None or self._is_closed:
-            raise _ChildError(_CLOSED)
-        deadline_ms = min(call.deadline_ms, self._clock.monotonic_ms() + self._settings.record_ms)
-        outcome, _, body = self._exchange(connection, json.dumps(request).encode(), deadline_ms, MAX_CATALOG_BYTES)
+        self._start(call)
+        (outcome, _), body, _ = self._helper.ask(Message(request), self._time_ms(call), MAX_CATALOG_BYTES)
         if outcome != Outcome.DONE:
-            raise _ChildError(body.decode())
+            raise HelperError(body.decode())
         return dict(json.loads(body))
 
     def close(self) -> None:
         """End the child process. A call in progress and all later calls return reasons."""
-        self._is_closed = True
-        if (child := self._child) is not None:
-            child[0].kill()
+        self._helper.interrupt()
         with self._lock:
-            self._stop()
+            self._helper.close()
 
     def _decode_all(
         self, datas: Sequence[bytes], wanted: deque[int], done: dict[int, Decoded | str], call: _Call
     ) -> str:
         """Fills `done`, and returns the reason for the values that it did not get to."""
-        while wanted and not self._is_closed:
+        while wanted and not self._helper.is_interrupted:
             if self._clock.monotonic_ms() >= call.deadline_ms:
                 return _NO_TIME
             if min(call.bytes_left, call.values_left) <= 0:
                 return _NO_SPACE
             try:
-                connection = self._connection(call)
-            except _ChildError as error:
-                return str(error)
-            if self._is_closed:  # `close` may have found no process to kill
-                break
+                self._start(call)
+            except HelperError as error:
+                return self._reason(error)
             index = wanted.popleft()
             try:
-                done[index] = self._decode(connection, datas[index], call)
-            except _ChildError as error:
-                done[index] = str(error)
+                done[index] = self._decode(datas[index], call)
+            except HelperError as error:
+                done[index] = self._reason(error)
                 # Values of other schemas go first: they are less likely to use up the rest of the time.
                 frame = head(datas[index])
                 wanted = deque(sorted(wanted, key=lambda each: head(datas[each]) == frame))
         return _CLOSED
 
-    def _decode(self, connection: socket.socket, data: bytes, call: _Call) -> Decoded | str:
+    def _decode(self, data: bytes, call: _Call) -> Decoded | str:
         frame = head(data)
         if frame in call.registry_failures:
             return call.registry_failures[frame]
-        deadline_ms = min(call.deadline_ms, self._clock.monotonic_ms() + self._settings.record_ms)
-        outcome, values, body = self._exchange(connection, data, deadline_ms)
+        (outcome, values), body, _ = self._helper.ask(Message(data=data), self._time_ms(call), MAX_RESULT_BYTES)
         call.bytes_left -= len(body)
         call.values_left -= values
         if outcome == Outcome.DONE:
@@ -172,93 +151,36 @@ class SchemaWorker:
             call.registry_failures[frame] = reason
         return reason
 
-    def _connection(self, call: _Call) -> socket.socket:
+    def _time_ms(self, call: _Call) -> int:
+        """The time that the next request may take."""
+        return min(call.deadline_ms - self._clock.monotonic_ms(), self._record_ms)
+
+    def _start(self, call: _Call) -> None:
+        """Start the child unless it runs. Raises HelperError."""
         is_first, call.has_used_child = not call.has_used_child, True
-        if self._child is not None and self._child[0].poll() is None:
-            return self._child[1]
-        if not is_first:
-            return self._start(call.deadline_ms)
-        began_ms = self._clock.monotonic_ms()
-        connection = self._start(began_ms + START_MS)
-        call.deadline_ms += self._clock.monotonic_ms() - began_ms
-        return connection
-
-    def _start(self, deadline_ms: int) -> socket.socket:
-        self._stop()
+        if self._helper.is_running:
+            return
         if IS_WINDOWS:  # it could not limit the process
-            raise _ChildError(left_out("decoding with schemas in the console"))
-        try:
-            ours, its = socket.socketpair()
-            with its:
-                try:
-                    module = "odradek.broker.console.schemas.process"
-                    self._child = start_helper(module, its.fileno(), subprocess.DEVNULL), ours
-                except OSError:
-                    ours.close()
-                    raise
-        except OSError as error:
-            raise _ChildError(f"the decoding process cannot be started: {error}") from None
-        outcome, _, body = self._exchange(ours, json.dumps(self._settings).encode(), deadline_ms)
+            raise HelperError(left_out("decoding with schemas in the console"))
+        began_ms = self._clock.monotonic_ms()
+        self._helper.start()
+        timeout_ms = START_MS if is_first else call.deadline_ms - self._clock.monotonic_ms()
+        (outcome, _), body, _ = self._helper.ask(Message(self._settings), timeout_ms)
         if outcome != Outcome.DONE:
-            self._stop()
-            raise _ChildError(body.decode())
-        return ours
+            self._helper.close()
+            raise HelperError(body.decode())
+        if is_first:
+            call.deadline_ms += self._clock.monotonic_ms() - began_ms
 
-    def _exchange(
-        self, connection: socket.socket, request: bytes, deadline_ms: int, max_bytes: int = MAX_RESULT_BYTES
-    ) -> tuple[int, int, bytes]:
-        """The outcome, the number of values and the body of the response. Raises _ChildError."""
-        try:
-            self._set_timeout(connection, deadline_ms)
-            connection.sendall(REQUEST.pack(len(request)) + request)
-            outcome, values, size = RESPONSE.unpack(self._receive(connection, RESPONSE.size, deadline_ms))
-            if size > max_bytes:
-                raise OSError(
-                    f"the response is too large: the decoding process returned {size} bytes, and the limit is "
-                    f"{max_bytes}"
-                )
-            return outcome, values, self._receive(connection, size, deadline_ms)
-        except TimeoutError:
-            self._stop()
-            raise _ChildError(_TIMED_OUT) from None
-        except OSError:
-            status = self._stop()
-            raise _ChildError(_CLOSED if self._is_closed else _exit_reason(status)) from None
-
-    def _receive(self, connection: socket.socket, size: int, deadline_ms: int) -> bytes:
-        data = bytearray()
-        while len(data) < size:
-            self._set_timeout(connection, deadline_ms)
-            piece = connection.recv(size - len(data))
-            if not piece:
-                raise ConnectionResetError
-            data += piece
-        return bytes(data)
-
-    def _set_timeout(self, connection: socket.socket, deadline_ms: int) -> None:
-        left_ms = deadline_ms - self._clock.monotonic_ms()
-        if left_ms <= 0:
-            raise TimeoutError
-        connection.settimeout(left_ms / 1000)
-
-    def _stop(self) -> int | None:
-        """Kill the child and return its exit status. A child that has closed its socket has its status already."""
-        child, self._child = self._child, None
-        if child is None:
-            return None
-        process, connection = child
-        connection.close()
-        process.kill()
-        return reap(process)
+    def _reason(self, error: HelperError, if_late: str = _TIMED_OUT) -> str:
+        if self._helper.is_interrupted:
+            return _CLOSED
+        if error.lacks_memory:
+            return f"decoding needs more than {MEMORY_BYTES >> 20} MiB of memory"
+        return if_late if error.is_late else str(error)
 
 
 def _refusal(data: bytes) -> str | None:
     if not head(data):
         return NOT_FRAMED
     return f"the data is larger than {MAX_INPUT_BYTES} bytes" if len(data) > MAX_INPUT_BYTES else None
-
-
-def _exit_reason(status: int | None) -> str:
-    if status == OUT_OF_MEMORY:
-        return f"decoding needs more than {MEMORY_BYTES >> 20} MiB of memory"
-    return _TIMED_OUT if status == -signal.SIGALRM else f"the decoding process exited with status {status}"

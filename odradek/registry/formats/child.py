@@ -1,19 +1,19 @@
-"""A child process of `Pool`.
+"""A helper process of `Pool`.
 
-Messages are JSON, not pickles, because this process handles untrusted text. The first request has the timeout and a
-folder for temporary files. Each later one is ``[operation, sources, options]``, and its response ``[error, result]``.
+The first request is a folder for temporary files. Each later one is ``[operation, sources, options]``, and its response
+``[error, result]``.
 """
 
 from __future__ import annotations
 
-import json
 import shutil
 import sys
 import tempfile
 from collections.abc import Callable
-from typing import Any, BinaryIO
+from typing import Any
 
-from odradek.platform.limited_process import REQUEST, read_request, respond, run_limited, set_alarm
+from odradek.platform.helper_link import Message
+from odradek.platform.helper_process import Parent, run_helper
 from odradek.registry.formats import operations
 from odradek.registry.formats.values import InvalidSchemaError, Source, UnavailableError
 from odradek.schemas.errors import MissingPackageError
@@ -46,21 +46,16 @@ def _perform(operation: str, sources: list[Any], options: list[Any]) -> tuple[st
         return UnavailableError.__name__, f"the schema could not be processed: {type(error).__name__}: {error}"
 
 
-def _serve(requests: BinaryIO, responses: BinaryIO) -> None:
-    timeout_ms, folder = json.loads(read_request(requests))
-    tempfile.tempdir = folder
+def _serve(pool: Parent) -> None:
+    tempfile.tempdir = folder = pool.receive().value
     sys.setrecursionlimit(_RECURSION_LIMIT)
-    response: tuple[str | None, Any] = None, None
     try:
+        pool.respond(Message())
         while True:
-            body = json.dumps(response).encode()
-            respond(responses, REQUEST.pack(len(body)) + body)
-            request = read_request(requests)
-            set_alarm(timeout_ms)
-            response = _perform(*json.loads(request))
+            pool.respond(Message(_perform(*pool.receive().value)))
     finally:
         shutil.rmtree(folder, ignore_errors=True)
 
 
 if __name__ == "__main__":
-    run_limited(_serve)
+    run_helper(_serve, is_limited=True)

@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import shutil
-import signal
-import socket
-import subprocess
 import tempfile
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from odradek.platform.helper_process import reap, start_helper
-from odradek.platform.limited_process import MEMORY_BYTES, OUT_OF_MEMORY, REQUEST
+from odradek.platform.helper_link import Message
+from odradek.platform.helper_process import MEMORY_BYTES, Helper, HelperError
 from odradek.registry.formats.values import (
     InvalidSchemaError,
     Parsed,
@@ -29,42 +25,6 @@ _ERRORS = {each.__name__: each for each in (InvalidSchemaError, SchemaTooLargeEr
 _CLOSED = "the registry is shutting down"
 
 
-class _Child:
-    """One process, its socket and its temporary folder. Raises OSError."""
-
-    def __init__(self) -> None:
-        with ExitStack() as resources:
-            self.folder = tempfile.mkdtemp(prefix="odradek-registry-")
-            resources.callback(shutil.rmtree, self.folder, ignore_errors=True)
-            self._socket, its = socket.socketpair()
-            resources.enter_context(self._socket).setblocking(False)
-            with its:
-                self.process = start_helper("odradek.registry.formats.child", its.fileno(), subprocess.DEVNULL)
-            self._resources = resources.pop_all()
-
-    async def exchange(self, request: Any) -> Any:
-        """Raises OSError if the process exits."""
-        body = json.dumps(request).encode()
-        await asyncio.get_running_loop().sock_sendall(self._socket, REQUEST.pack(len(body)) + body)
-        (size,) = REQUEST.unpack(await self._receive(REQUEST.size))
-        return json.loads(await self._receive(size))
-
-    def stop(self) -> None:
-        """Kill the process, and release its socket and folder."""
-        self.process.kill()
-        reap(self.process)
-        self._resources.close()
-
-    async def _receive(self, size: int) -> bytearray:
-        data = bytearray()
-        while len(data) < size:
-            piece = await asyncio.get_running_loop().sock_recv(self._socket, size - len(data))
-            if not piece:
-                raise ConnectionResetError
-            data += piece
-        return data
-
-
 class Pool:
     """The functions of `operations` for one event loop. A child starts only when a call finds no idle one.
 
@@ -75,14 +35,16 @@ class Pool:
     def __init__(self, size: int = 2, timeout_ms: int = 5_000) -> None:
         self._timeout_ms = timeout_ms
         self._slots = asyncio.Semaphore(size)
-        self._children: set[_Child] = set()
-        self._idle: list[_Child] = []
+        self._threads = ThreadPoolExecutor(size, "schema-pool")  # each waits for a child's response
+        self._folders: dict[Helper, str] = {}
+        """Every child, with the folder of its temporary files."""
+        self._idle: list[Helper] = []
         self._is_closed = False
 
     @property
     def pids(self) -> list[int]:
         """The process ids of the children."""
-        return [each.process.pid for each in self._children]
+        return [pid for each in self._folders if (pid := each.pid) is not None]
 
     async def parse(self, source: Source) -> Parsed:
         """Read a schema and print it."""
@@ -108,11 +70,9 @@ class Pool:
     async def close(self) -> None:
         """End the children. Calls in progress and later calls raise UnavailableError."""
         self._is_closed = True
-        while self._idle:
-            self._stop(self._idle.pop())
-        for child in self._children:  # the call that uses a child releases its socket
-            child.process.kill()
-            reap(child.process)
+        for child in list(self._folders):
+            self._stop(child)
+        self._threads.shutdown()
 
     async def _call(self, operation: str, sources: list[Source], *options: Any) -> Any:
         for each in sources:
@@ -123,61 +83,58 @@ class Pool:
         except TimeoutError:
             raise UnavailableError("the registry is busy with other schemas") from None
         try:
-            error, result = await self._exchange(await self._child(), [operation, sources, options])
+            child = await self._child()
+            error, result = await self._ask(child, [operation, sources, options], self._timeout_ms)
+            self._idle.append(child)
+        except HelperError as failure:
+            raise self._failure(failure) from None
         finally:
             self._slots.release()
         if error is not None:
             raise _ERRORS[error](result)
         return result
 
-    async def _child(self) -> _Child:
+    async def _child(self) -> Helper:
         if self._is_closed:
             raise UnavailableError(_CLOSED)
         while self._idle:
             child = self._idle.pop()
-            if child.process.poll() is None:
+            if child.is_running:
                 return child
             self._stop(child)
+        child = Helper("odradek.registry.formats.child", "the process that parses schemas")
         try:
-            with ExitStack() as on_failure:
-                child = _Child()
-                self._children.add(child)
-                on_failure.callback(self._stop, child)
-                async with asyncio.timeout(_WAIT_S):
-                    await child.exchange([self._timeout_ms, child.folder])
-                on_failure.pop_all()
-        except OSError as error:
-            reason = _CLOSED if self._is_closed else f"the process that parses schemas did not start: {error!r}"
+            self._folders[child] = tempfile.mkdtemp(prefix="odradek-registry-")
+            child.start()
+            await self._ask(child, self._folders[child], _WAIT_S * 1000)
+        except (HelperError, OSError) as error:
+            self._stop(child)
+            reason = _CLOSED if self._is_closed else f"the process that parses schemas did not start: {error}"
             raise UnavailableError(reason) from None
         return child
 
-    async def _exchange(self, child: _Child, request: Any) -> Any:
+    async def _ask(self, child: Helper, request: Any, timeout_ms: int) -> Any:
+        if self._is_closed:
+            raise UnavailableError(_CLOSED)
+        loop = asyncio.get_running_loop()
         try:
-            async with asyncio.timeout(self._timeout_ms / 1000):
-                response = await child.exchange(request)
-        except OSError as error:
-            # A child that has closed its socket is exiting, and its own status tells why.
-            status = -signal.SIGALRM if isinstance(error, TimeoutError) else reap(child.process)
-            self._stop(child)
-            raise self._failure(status) from None
+            response = await loop.run_in_executor(self._threads, child.ask, Message(request), timeout_ms, MEMORY_BYTES)
         except BaseException:
             self._stop(child)
             raise
-        if self._is_closed:
-            self._stop(child)
-        else:
-            self._idle.append(child)
-        return response
+        return response.value
 
-    def _failure(self, status: int) -> Exception:
+    def _failure(self, error: HelperError) -> Exception:
         if self._is_closed:
             return UnavailableError(_CLOSED)
-        if status == -signal.SIGALRM:
+        if error.is_late:
             return TooExpensiveError(f"the schema takes more than {self._timeout_ms} ms to parse or compare")
-        if status == OUT_OF_MEMORY:
+        if error.lacks_memory:
             return TooExpensiveError(f"the schema takes more than {MEMORY_BYTES >> 20} MiB to parse or compare")
-        return UnavailableError(f"the process that parses schemas exited with status {status}")
+        return UnavailableError(str(error))
 
-    def _stop(self, child: _Child) -> None:
-        self._children.discard(child)
-        child.stop()
+    def _stop(self, child: Helper) -> None:
+        child.interrupt()
+        child.close()
+        if (folder := self._folders.pop(child, None)) is not None:
+            shutil.rmtree(folder, ignore_errors=True)

@@ -125,13 +125,13 @@ def test_one_that_cannot_start_is_tried_ever_more_seldom(
     stepped: Stepped, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     tried: list[int] = []
-    start = ConversionProcess._start
+    start = ConversionProcess.start
 
     def counted(process: ConversionProcess) -> object:
         tried.append(stepped.clock.monotonic_ms())
         return start(process)
 
-    monkeypatch.setattr(ConversionProcess, "_start", counted)
+    monkeypatch.setattr(ConversionProcess, "start", counted)
     monkeypatch.setattr("sys.executable", "/nowhere/python")
     expected = _expected(tmp_path, LARGE)
     for _ in range(20):
@@ -246,7 +246,7 @@ def test_a_stop_ends_what_waits_for_the_process(tmp_path: Path) -> None:
         (worker,) = workers
     finally:
         queue.shutdown()
-    assert [type(error).__name__ for error in told] == ["ConversionProcessDiedError"]
+    assert [type(error).__name__ for error in told] == ["HelperError"]
     assert not worker.is_dead
     with pytest.raises(ProcessLookupError):
         os.kill(pid, 0)

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import errno
+import json
 import logging
 import os
 import signal
-import subprocess
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -15,14 +16,17 @@ import pytest
 
 from odradek.log.cleaner.cleanable import cleanable_offsets, log_to_clean
 from odradek.log.cleaner.plan import CleaningPlan, plan_cleaning
-from odradek.log.cleaner.process import MIN_BYTES, CleaningProcess, CleaningProcessDiedError
+from odradek.log.cleaner.process import MIN_BYTES, CleaningProcess, _described, _error
 from odradek.log.cleaner.threads import CleanerConfig, LogCleaner, Throttler
 from odradek.log.config import LogConfig
-from odradek.log.errors import LogCleaningAbortedError
+from odradek.log.errors import CorruptIndexError, LogCleaningAbortedError, LogError, LostFileError, StorageError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
+from odradek.log.segments.segment import SegmentOffsetOverflowError
+from odradek.platform.helper_link import Message, _to_json
+from odradek.platform.helper_process import HelperError
 from odradek.timer.clock import ManualClock
 from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch, iter_batches
@@ -232,7 +236,7 @@ def test_what_fails_as_it_tidies_up_holds_nobody_up(tmp_path: Path) -> None:
     log.close_handles()
 
 
-def test_an_interpreter_that_prints_something_is_not_understood(
+def test_the_thread_does_it_if_the_process_is_not_understood(
     there: tuple[Harness, PartitionLog, LogCleaner],
     expected: dict[str, bytes],
     tmp_path: Path,
@@ -240,7 +244,7 @@ def test_an_interpreter_that_prints_something_is_not_understood(
 ) -> None:
     _, log, cleaner = there
     python = tmp_path / "python"
-    python.write_text("#!/bin/sh\necho cnowhere\necho nothing\nexec cat > /dev/null\n")  # a pickle of what a module has
+    python.write_text("#!/bin/bash\necho this is no message of a helper >&$4\nexec cat <&$4\n")
     python.chmod(0o755)
     monkeypatch.setattr("sys.executable", str(python))
     assert cleaner.step() == 0
@@ -281,11 +285,10 @@ def test_it_makes_sure_of_the_broker_before_it_touches_files_by_their_names(tmp_
     """A sync may take so long that another broker has taken over."""
     harness, log = _filled(tmp_path)
     process = CleaningProcess()
-    process._send((_plan(harness, log), 1 << 40))
-    assert process._receive()[1] > MIN_BYTES  # all of the first pass, which writes nothing
+    process.start()
+    assert process.ask(Message((_plan(harness, log), 1 << 40))).value[1] > MIN_BYTES  # all of the first pass
     assert not list(Path(log.directory).glob("*.cleaned"))
-    process._send(True)
-    process._receive()
+    process.ask(Message(True))
     (made,) = Path(log.directory).glob("*.log.cleaned")
     assert made.stat().st_size > 0
     assert made.stat().st_mtime_ns // 1_000_000 != log.segments[0].modified_ms
@@ -296,19 +299,41 @@ def test_it_makes_sure_of_the_broker_before_it_touches_files_by_their_names(tmp_
 def test_it_ends_with_the_broker_and_touches_nothing(tmp_path: Path) -> None:
     harness, log = _filled(tmp_path)
     process = CleaningProcess()
-    process._send((_plan(harness, log), 1))
-    running = process._process
-    assert isinstance(running, subprocess.Popen)
-    assert running.stdin is not None
-    assert running.stdout is not None
-    process._receive()
+    process.start()
+    process.ask(Message((_plan(harness, log), 1)))
     # It has asked whether to go on. SIGTERM for all of a service's processes is the broker's, not its.
+    running, link = process._child
     running.send_signal(signal.SIGTERM)
-    process._send(True)
-    process._receive()
-    running.stdin.close()
-    running.stdout.close()
+    while not list(Path(log.directory).glob("*.cleaned")):
+        process.ask(Message(True))
+    link.close()
     assert running.wait(60) == -signal.SIGKILL  # by itself
-    with pytest.raises(CleaningProcessDiedError):
-        process._receive()
+    assert list(Path(log.directory).glob("*.cleaned"))
+    with pytest.raises(HelperError):
+        process.ask(Message(True))
     log.close_handles()
+
+
+def test_a_plan_arrives_whole(tmp_path: Path) -> None:
+    harness, log = _filled(tmp_path)
+    plan = _plan(harness, log)
+    assert all((plan.dirty, plan.dirty_aborted, plan.segments[0].aborted, plan.last_records))
+    assert repr(CleaningPlan.from_json(json.loads(_to_json(plan)))) == repr(plan)  # with the types of its parts
+    log.close_handles()
+
+
+@pytest.mark.parametrize(
+    ("error", "kind", "text"),
+    [
+        (OSError(errno.ENOENT, "gone", "/a/0.log"), FileNotFoundError, "[Errno 2] gone: '/a/0.log'"),
+        (SegmentOffsetOverflowError(1, 9), SegmentOffsetOverflowError, "offset 9 does not fit the segment with base"),
+        (CorruptIndexError("unsorted"), CorruptIndexError, "unsorted"),
+        (LostFileError("lost"), StorageError, "lost"),
+        (KeyError(b"key"), LogError, "KeyError: b'key'"),
+    ],
+)
+def test_an_error_arrives_as_one_that_the_broker_treats_alike(error: Exception, kind: type, text: str) -> None:
+    arrived = _error(*json.loads(_to_json(_described(error))))
+    assert type(arrived) is kind
+    assert str(arrived).startswith(text)
+    assert type(error).__name__ in arrived.__notes__[0]

@@ -14,19 +14,14 @@ import pytest
 
 from odradek.log.errors import CorruptRecordError, DecompressionError, UnsupportedCompressionTypeError
 from odradek.log.files.file_range import LogFileRange, OpenFile
-from odradek.log.partition.conversion_process import (
-    _ANSWER,
-    _REQUEST,
-    ConversionProcess,
-    ConversionProcessDiedError,
-    _serve,
-)
+from odradek.log.partition.conversion_process import ConversionProcess
 from odradek.log.partition.down_conversion import Convert, convert_here
 from odradek.log.records.batch import HEADER_SIZE
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.old_formats import encode_message, iter_entries
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
-from odradek.platform.helper_process import start_helper
+from odradek.platform.helper_process import HelperError
+from odradek.platform.processes import Channel, start_program
 from tests.support.batches import build_batch, down_convert
 from tests.support.left_open import open_files
 from tests.support.platforms import NEEDS_CONVERSION_PROCESS
@@ -78,10 +73,18 @@ def _is_there(pid: int) -> bool:
 
 
 @pytest.fixture
-def opened(tmp_path: Path) -> Callable[[], int]:
+def opened(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[], int]:
     """How many files and sockets the test has open, beyond those of its beginning."""
     before = open_files(tmp_path)
-    return lambda: len(open_files(tmp_path) - before)
+    sockets: list[socket.socket] = []
+
+    def channel() -> Channel:
+        made = Channel()
+        sockets.extend((made._ours, *made.inherited))
+        return made
+
+    monkeypatch.setattr("odradek.platform.helper_process.Channel", channel)
+    return lambda: len(open_files(tmp_path) - before) + sum(each.fileno() >= 0 for each in sockets)
 
 
 MIXED = b"".join((
@@ -217,28 +220,13 @@ def test_what_is_small_takes_no_descriptor(
 
 @NEEDS_CONVERSION_PROCESS
 def test_what_the_process_may_not_do_is_no_fault_of_records(
-    process: ConversionProcess, source: SourceOf, monkeypatch: pytest.MonkeyPatch
+    process: ConversionProcess, source: SourceOf, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    answer = _ANSWER.pack(2, 0, 0) + b"PermissionError\n[Errno 13] Permission denied"
-    monkeypatch.setattr("socket.recv_fds", lambda *_: (answer, [], 0, None))
-    with pytest.raises(ConversionProcessDiedError, match=r"process failed: PermissionError: .* denied"):
+    refusal = "import os\ndef refuse(*_): raise PermissionError(13, 'Permission denied')\nos.memfd_create = refuse"
+    (tmp_path / "sitecustomize.py").write_text(refusal)
+    monkeypatch.syspath_prepend(tmp_path)
+    with pytest.raises(HelperError, match=r"process failed: PermissionError: \[Errno 13\] Permission denied$"):
         process.convert(source(MIXED), 1, 0)
-
-
-@NEEDS_CONVERSION_PROCESS
-def test_the_process_tells_what_it_may_not_do(source: SourceOf, monkeypatch: pytest.MonkeyPatch) -> None:
-    def refused(*_: object) -> int:
-        raise PermissionError(13, "Permission denied")
-
-    monkeypatch.setattr("os.memfd_create", refused)
-    ours, its = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-    records = source(MIXED)
-    with ours, its:
-        socket.send_fds(ours, [_REQUEST.pack(records.position, records.size, 0, 1)], [records.fd])
-        ours.shutdown(socket.SHUT_WR)
-        _serve(its)
-        answer = ours.recv(1000)
-    assert answer[_ANSWER.size :] == b"PermissionError\n[Errno 13] Permission denied"
 
 
 @NEEDS_CONVERSION_PROCESS
@@ -247,18 +235,18 @@ def test_an_interrupt_while_it_starts(
 ) -> None:
     started: list[int] = []
 
-    def start(*arguments: Any) -> subprocess.Popen[bytes]:
+    def start(*arguments: Any, **options: Any) -> subprocess.Popen[bytes]:
         process.interrupt()  # finds nothing yet
-        running = start_helper(*arguments)
+        running = start_program(*arguments, **options)
         started.append(running.pid)
         return running
 
-    monkeypatch.setattr("odradek.log.partition.conversion_process.start_helper", start)
-    with pytest.raises(ConversionProcessDiedError, match="status -9"):
+    monkeypatch.setattr("odradek.platform.helper_process.start_program", start)
+    with pytest.raises(HelperError, match="status -9"):
         process.convert(source(MIXED), 1, 0)
     (pid,) = started
     assert not _is_there(pid)
-    with pytest.raises(ConversionProcessDiedError, match="the conversion process is closed"):
+    with pytest.raises(HelperError, match="the conversion process is closed"):
         process.convert(source(MIXED), 1, 0)
     assert len(started) == 1
     assert opened() == 0
@@ -290,7 +278,7 @@ def test_a_killed_process_is_told_and_the_next_is_another(process: ConversionPro
     pid = process.pid
     assert pid is not None
     os.kill(pid, signal.SIGKILL)
-    with pytest.raises(ConversionProcessDiedError, match="status -9"):
+    with pytest.raises(HelperError, match="status -9"):
         process.convert(source(MIXED), 1, 0)
     assert process.pid is None
     assert process.convert(source(MIXED), 1, 0) is not None
@@ -301,12 +289,12 @@ def test_a_killed_process_is_told_and_the_next_is_another(process: ConversionPro
 def test_a_stuck_process_is_killed(
     process: ConversionProcess, source: SourceOf, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("odradek.log.partition.conversion_process.ANSWER_S", 0.3)
-    process._start()
+    monkeypatch.setattr("odradek.log.partition.conversion_process.ANSWER_MS", 300)
+    process.start()
     pid = process.pid
     assert pid is not None
     os.kill(pid, signal.SIGSTOP)
-    with pytest.raises(ConversionProcessDiedError, match="status -9"):
+    with pytest.raises(HelperError, match="status -9"):
         process.convert(source(MIXED), 1, 0)
     assert not _is_there(pid)
 
@@ -316,10 +304,10 @@ def test_a_process_that_cannot_be_had(
     process: ConversionProcess, source: SourceOf, opened: Callable[[], int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("sys.executable", "/nowhere/python")
-    with pytest.raises(ConversionProcessDiedError, match="cannot be started"):
+    with pytest.raises(HelperError, match="cannot be started"):
         process.convert(source(MIXED), 1, 0)
     monkeypatch.setattr("sys.executable", "/bin/false")
-    with pytest.raises(ConversionProcessDiedError, match="status 1"):
+    with pytest.raises(HelperError, match="status 1"):
         process.convert(source(MIXED), 1, 0)
     assert opened() == 0
 
@@ -328,11 +316,9 @@ def test_a_process_that_cannot_be_had(
 def test_it_ends_with_the_broker(process: ConversionProcess, source: SourceOf) -> None:
     """And by nothing that tells all processes of a service to end."""
     assert process.convert(source(MIXED), 1, 0) is not None  # so it has said that it does not want the signal
-    running, connection = process._process, process._socket
-    assert running is not None
-    assert connection is not None
+    running, connection = process._child
     running.send_signal(signal.SIGTERM)
     assert process.convert(source(MIXED), 1, 0) is not None
-    process._process = process._socket = None
+    process._child = None
     connection.close()
     assert running.wait(60) == 0

@@ -218,7 +218,7 @@ while isinstance(worker.decode_many([{GOOD!r}])[0], str):
     pass
 print(worker.pid, flush=True)
 if sys.argv[2] == "busy":
-    worker._receive = lambda *_: os._exit(0)  # dies after it has sent the request
+    worker._helper._child[1].read = lambda *_, **__: os._exit(0)  # dies after it has sent the request
     worker.decode_many([{framed(10, SLOW_COUNT)!r} + bytes(2**21 + 1)])
 os._exit(0)
 """
