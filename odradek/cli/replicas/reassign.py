@@ -14,7 +14,15 @@ from odradek.cli.connection.client import bootstrap_option, cluster, servers_opt
 from odradek.cli.connection.presence import check_targets, no_brokers
 from odradek.cli.replicas import directories
 from odradek.cli.replicas import reassignment_throttles as throttles
-from odradek.cli.replicas.reassignment_files import Reassignment, names, read_reassignment, read_topics, to_json
+from odradek.cli.replicas.reassignment_files import (
+    CURRENT,
+    PROPOSED,
+    Reassignment,
+    names,
+    read_reassignment,
+    read_topics,
+    to_json,
+)
 from odradek.cli.replicas.reassignments import Watch, current_replicas, settled_replicas, submit, wait_until_done
 from odradek.cli.replicas.sizes import largest_sizes
 from odradek.cli.terminal.output import FORMS, line, note, say, warn
@@ -121,9 +129,9 @@ def generate(
                 file.write(text + "\n")
         except OSError as error:
             raise CommandError(f"--output {output!r} cannot be written: {error.strerror}") from None
-    click.echo("Current partition replica assignment")
+    click.echo(CURRENT)
     click.echo(to_json({tp: current[tp] for tp in proposed}))
-    click.echo("\nProposed partition reassignment configuration")
+    click.echo(f"\n{PROPOSED}")
     click.echo(text)
     if proposed:
         note(f"The plan changes {counted(len(proposed), 'partition')} and copies {decimal(plan.bytes_moved)}.")
@@ -186,7 +194,7 @@ def execute(
         warn_of_space(client, wanted, current, running, chosen)
         _warn_of_machines(client, wanted)
         before = to_json({tp: targets.get(tp, current[tp]) for tp in wanted})
-        say(f"Current partition replica assignment (save it to roll back):\n\n{before}\n", before=json.loads(before))
+        say(f"{CURRENT} (save it to roll back):\n\n{before}\n", before=json.loads(before))
         if log_dirs_throttle is not None:
             if not chosen:
                 raise CommandError(

@@ -5,18 +5,23 @@
   "log_dirs": ["any", "/data/2"]}]}``; ``log_dirs`` may be left out
 - partitions: ``{"partitions": [{"topic": "t", "partition": 0}]}``, and with ``"offset": 10`` those of records to delete
 
+The saved output of `reassign generate` stands for its proposal, and that of `reassign execute` for the assignment that
+rolls it back. Kafka's tool prints the same headings.
+
 Whatever is wrong in a file ends the command with exit code 2 and nothing is changed.
 """
 
 from __future__ import annotations
 
 import json
+import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, NoReturn, TypeGuard
+from typing import Any, NoReturn, TypeGuard, TypeVar
 
+from odradek.cli.terminal.output import note
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.inputs.limits import LimitError, load_json
@@ -24,7 +29,12 @@ from odradek.network.inputs.text_files import TextError, read_text
 
 VERSION = 1
 ANY_DIRECTORY = "any"
+CURRENT = "Current partition replica assignment"
+PROPOSED = "Proposed partition reassignment configuration"
+_UNDER_HEADING = r"^{}[^\n]*+\s*+(\{{.*)"
+_FOR_ROLLBACK = ("(save it to roll back)", "Save this to use as the --reassignment-json-file option during rollback")
 _MAX_REASON = 500  # a reason may quote an entry of any size
+_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,17 +104,34 @@ class _File:
     def __init__(self, path: str | Path) -> None:
         self._path = path
         try:
-            self._value = load_json(read_text(path))
+            self._value = load_json(self._json_in(read_text(path)))
         except OSError as error:
             raise CommandError(f"{path}: {error.strerror}", exit_code=2) from None
         except (LimitError, TextError) as error:
             self.fail(f"cannot be read: {error}")
         except ValueError as error:
             self.fail(f"is not valid JSON: {error}")
+        if isinstance(self._value, list) and self._value[:1] and _has_before(self._value[0]):  # of `execute --json`
+            self._value = self._rollback(self._value[0]["before"])
         if not isinstance(self._value, dict):
             self.fail("is not a JSON object")
         if self._value.get("version", VERSION) != VERSION:
             self.fail(f"has version {self._value['version']!r}; only {VERSION} is supported")
+
+    def _json_in(self, text: str) -> str:
+        """The text itself, unless it is the saved output of a command."""
+        current, proposed = (re.findall(_UNDER_HEADING.format(it), text, re.MULTILINE) for it in (CURRENT, PROPOSED))
+        if len(current) > 1 or len(proposed) > 1:
+            self.fail("has the output of several commands; keep only one plan in it")
+        if proposed:
+            return str(proposed[0])
+        if current and any(each in text for each in _FOR_ROLLBACK):
+            return self._rollback(str(current[0]))
+        return text
+
+    def _rollback(self, assignment: _T) -> _T:
+        note(f"{self._path} is the output of an execution; using the assignment from before it.")
+        return assignment
 
     def fail(self, reason: str) -> NoReturn:
         shown = reason if len(reason) <= _MAX_REASON else f"{reason[:_MAX_REASON]}..."
@@ -133,6 +160,10 @@ class _File:
         if not _is_number(number):
             self.fail(f'has an entry without a numeric "partition": {entry}')
         return TopicPartition(self.text(entry, "topic"), number)
+
+
+def _has_before(entry: object) -> bool:
+    return isinstance(entry, dict) and "before" in entry
 
 
 def _is_number(value: object) -> TypeGuard[int]:

@@ -104,3 +104,33 @@ def test_a_partition_named_twice_is_refused(file: Path) -> None:
 def test_a_missing_file_is_refused(file: Path) -> None:
     with pytest.raises(CommandError, match="No such file"):
         read_topics(file)
+
+
+BEFORE, AFTER = (to_json({TopicPartition("t", 0): [broker]}) for broker in (1, 2))
+GENERATED = (
+    f"Current partition replica assignment\n{BEFORE}\n\nProposed partition reassignment configuration\n{AFTER}\n"
+)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+@pytest.mark.parametrize(
+    ("text", "broker"),
+    [
+        (GENERATED, 2),
+        (f"odradek: using profile a\n{GENERATED}The plan changes 1 partition and copies 0 bytes.\n", 2),
+        (f"Current partition replica assignment (save it to roll back):\n\n{BEFORE}\n\nStarted the reassignment.\n", 1),
+        (json.dumps([{"before": json.loads(BEFORE)}, {"started": ["t-0"]}], indent=2), 1),
+    ],
+)
+def test_the_saved_output_of_a_command(file: Path, text: str, broker: int, encoding: str) -> None:
+    file.write_text(text, encoding, newline="\r\n")
+    assert read_reassignment(file) == {TopicPartition("t", 0): WantedReplicas((broker,), ("any",))}
+
+
+@pytest.mark.parametrize(
+    ("text", "reason"), [(GENERATED * 2, "several commands"), (GENERATED.partition("Proposed")[0], "not valid JSON")]
+)
+def test_saved_output_without_exactly_one_plan(file: Path, text: str, reason: str) -> None:
+    file.write_text(text)
+    with pytest.raises(CommandError, match=reason):
+        read_reassignment(file)
