@@ -29,6 +29,8 @@ from odradek.spark_jobs.workers.package import python_with_folder
 
 PYTHON = "spark.pyspark.python"
 _COMMAND_CONFIG = "odradek.command-config"
+CLIENT_SETTINGS = "odradek.job-client-settings"
+"""Under this key of a context's `meta` are the settings of the job's client file."""
 _JAVA_OPTIONS = ("spark.driver.defaultJavaOptions", "spark.driver.extraJavaOptions")
 _TASK_FAILURES = "org.apache.spark.scheduler.TaskSetManager"
 # Of a JVM that lives for some seconds: the optimizing compiler and a parallel collector take more than they give.
@@ -125,8 +127,9 @@ def cluster_options(function: F) -> F:
 
     @functools.wraps(function)
     def with_cluster(*, bootstrap_server: str, **others: Any) -> Any:
-        file = click.get_current_context().meta.get(_COMMAND_CONFIG)
-        return function(kafka={BOOTSTRAP: bootstrap_server, **security_options(file)}, **others)
+        meta = click.get_current_context().meta
+        meta[CLIENT_SETTINGS] = _client_settings(meta.get(_COMMAND_CONFIG))
+        return function(kafka={BOOTSTRAP: bootstrap_server, **_security_of(meta[CLIENT_SETTINGS])}, **others)
 
     decorated = click.option(
         "--command-config",
@@ -151,13 +154,20 @@ def cluster_options(function: F) -> F:
 
 def security_options(file: Path | None) -> dict[str, str]:
     """The options that secure connections as that properties file says. Raises click.UsageError."""
+    return _security_of(_client_settings(file))
+
+
+def _client_settings(file: Path | None) -> dict[str, str]:
     if file is None:
         return {}
     try:
-        found = with_java_keys(parse_client_file(read_text(file, PROPERTIES), parse_properties))
+        return with_java_keys(parse_client_file(read_text(file, PROPERTIES), parse_properties))
     except (OSError, ValueError) as error:
         raise click.UsageError(f"--command-config {file}: {error}") from None
-    return {f"kafka.{name}": value for name, value in found.items() if name.startswith(SECURITY_KEYS)}
+
+
+def _security_of(settings: Mapping[str, str]) -> dict[str, str]:
+    return {f"kafka.{name}": value for name, value in settings.items() if name.startswith(SECURITY_KEYS)}
 
 
 def _remember(context: click.Context, _: click.Parameter, value: Path | None) -> None:

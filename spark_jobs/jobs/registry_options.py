@@ -13,18 +13,18 @@ import click
 from click.core import ParameterSource
 
 from odradek.client.errors import CommandError
+from odradek.log.files.properties_text import parse_properties
+from odradek.network.client.registry_keys import KEYS, Login, with_client_file
+from odradek.network.config_providers import resolve
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.schemas.registry.client import open_registry
-from odradek.spark_jobs.driver.session import F
+from odradek.spark_jobs.driver.session import CLIENT_SETTINGS, F
 from odradek.spark_jobs.jobs import DEV_REGISTRY
 from odradek.spark_jobs.options.connection import BOOTSTRAP
 
 REGISTRY_VARIABLE = "ODRADEK_SCHEMA_REGISTRY"
 _PASSWORD_VARIABLE = "ODRADEK_REGISTRY_PASSWORD"
-
-Login = dict[str, Any]
-"""Arguments of `open_registry`."""
 
 
 def login_options(function: F) -> F:
@@ -51,6 +51,18 @@ def login_of(
     return {"user": user, "password": password, "ca": ca, "context": registry_context}
 
 
+def of_client_file(url: str | None, login: Login) -> tuple[str | None, Login]:
+    """`with_client_file` for the file of ``--command-config``. Raises click.UsageError."""
+    context = click.get_current_context(silent=True)
+    settings = {} if context is None else context.meta.get(CLIENT_SETTINGS, {})
+    if KEYS.isdisjoint(settings):
+        return url, login
+    try:
+        return with_client_file(url, login, resolve(settings, parse_properties))
+    except (OSError, ValueError) as error:
+        raise click.UsageError(f"--command-config: {error}") from None
+
+
 def dev_registry(kafka: Mapping[str, str], login: Login) -> tuple[str | None, Login]:
     """The URL and the completed login, if these options name a dev cluster. Raises CommandError if it has none."""
     context = click.get_current_context(silent=True)
@@ -69,7 +81,7 @@ def registry_options(function: F) -> F:
         "--schema-registry",
         metavar="URL",
         envvar=REGISTRY_VARIABLE,
-        help="The cluster's schema registry. Default: that of a dev cluster.",
+        help="The cluster's schema registry. Default: that of the client file, or of a dev cluster.",
     )
     @login_options
     @functools.wraps(function)
@@ -84,6 +96,7 @@ def _opened(url: str | None, login: Login, kafka: Mapping[str, str]) -> Registry
     context = click.get_current_context()
     if url and os.path.isdir(url) and context.get_parameter_source("schema_registry") is ParameterSource.ENVIRONMENT:
         url = None  # other commands take a folder of schemas
+    url, login = of_client_file(url, login)
     if url is None:
         with contextlib.suppress(CommandError):  # the dev cluster has none
             url, login = dev_registry(kafka, login)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from odradek.network.client import registry_keys
 from odradek.network.client.librdkafka_keys import SECURITY_KEYS
 from odradek.network.client.security import CLIENT_KEYS
 
@@ -36,6 +37,7 @@ TIMES = {
 """Key to the argument of `ClusterClient`."""
 
 SECURITY = frozenset({*CLIENT_KEYS, *SECURITY_KEYS})
+REGISTRY = registry_keys.KEYS
 
 
 class AsOption(NamedTuple):
@@ -96,4 +98,4 @@ SEMANTIC = frozenset(_SEMANTIC.split())
 """Not supported, and a producer or consumer that ignored one would not do what was asked."""
 
 OF_OPTIONS = frozenset(key for keys in OPTIONS.values() for key in keys)
-KNOWN = frozenset({BOOTSTRAP, CLIENT_ID, *ALIASES, *TIMES, *SECURITY, *TUNING, *SEMANTIC, *OF_OPTIONS})
+KNOWN = frozenset({BOOTSTRAP, CLIENT_ID, *ALIASES, *TIMES, *SECURITY, *REGISTRY, *TUNING, *SEMANTIC, *OF_OPTIONS})

@@ -109,6 +109,8 @@ class ClientSettings:
             if key in keys.SECURITY:
                 if is_given:
                     self._check_protocol(key)
+            elif key in keys.REGISTRY:
+                ignored += [key] if is_given and "schema_registry" not in _parameters(context) else []
             elif key not in keys.KNOWN:
                 self._unknown(key)
             elif options is None:
@@ -155,6 +157,10 @@ class ClientSettings:
 
     def _invalid(self, key: str, problem: str) -> CommandError:
         return CommandError(f"{'-X' if key in self.given else f'{self.source}:'} {key}: {problem}", exit_code=2)
+
+
+def _parameters(context: click.Context) -> set[str | None]:
+    return {each.name for each in context.command.params}
 
 
 def _command_name(context: click.Context) -> str:

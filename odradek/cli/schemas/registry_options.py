@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import re
 from collections.abc import Callable, Mapping
@@ -11,10 +12,11 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from odradek.cli.connection.client import command_settings
-from odradek.cli.connection.client_settings import read_settings
+from odradek.cli.connection.client_settings import ClientSettings, read_settings
 from odradek.cli.connection.profiles import find
 from odradek.client.errors import CommandError
 from odradek.network.client.librdkafka_keys import overlay
+from odradek.network.client.registry_keys import URL, Login, with_client_file
 
 if TYPE_CHECKING:
     from odradek.schemas.registry.admin import RegistryAdmin
@@ -24,6 +26,7 @@ REGISTRY_VARIABLE = "ODRADEK_SCHEMA_REGISTRY"
 PASSWORD_VARIABLE = "ODRADEK_REGISTRY_PASSWORD"
 
 _Command = TypeVar("_Command", bound=Callable[..., Any])
+_FILE_VARIABLE = "ODRADEK_COMMAND_CONFIG"
 _META = "odradek.schema_options"
 _URL_WITH_LOGIN = re.compile(r"https?://[^/,]*@")
 
@@ -68,21 +71,32 @@ def registry_options(
     return command
 
 
+def client_file_option(command: _Command) -> _Command:
+    """For a command without options for brokers."""
+    file = click.Path(exists=True, dir_okay=False, path_type=Path)
+    help_text = f"Client file with {URL} and its login."
+    option = click.option("--command-config", "-F", type=file, expose_value=False, callback=_keep, help=help_text)
+    return option(command)
+
+
 def chosen_registry(needed_by: str, *, has_brokers: bool = True) -> Registry:
-    """The registry that the options name, else that of the command's cluster if it is a dev cluster.
+    """The registry that the options name, else that of the client settings, else that of a dev cluster.
 
     A command without options for brokers uses the cluster that others would by default. Raises CommandError.
     """
     place, user = given("schema_registry"), given("registry_user")
     login = {"user": user, "password": os.environ.get(PASSWORD_VARIABLE), "ca": given("registry_ca")}
+    servers, settings = _cluster_of_command() if has_brokers else _default_cluster(is_needed=place is None)
+    if settings is not None:
+        place, login = _with_settings(place, login, settings)
     if place is None:
         from odradek.cli.schemas.dev_registry import dev_registry
 
-        servers, settings = _cluster_of_command() if has_brokers else _default_cluster()
-        found = dev_registry(servers, settings, user) if servers else None
+        merged = settings and overlay(settings.of_file, settings.given)
+        found = dev_registry(servers, merged, user) if servers else None
         if found is None:
             text = f"{needed_by} needs --schema-registry or {REGISTRY_VARIABLE}, or a dev cluster with a registry"
-            raise CommandError(text, exit_code=2)
+            raise CommandError(f"{text}, or a client file with {URL}", exit_code=2)
         place, defaults = found
         if user is None:
             login["password"] = None  # it is meant for another registry
@@ -90,26 +104,44 @@ def chosen_registry(needed_by: str, *, has_brokers: bool = True) -> Registry:
     return opened(place, "--schema-registry", login | {"context": given("registry_context")})
 
 
-def _cluster_of_command() -> tuple[str | None, Mapping[str, str] | None]:
-    if not (servers := click.get_current_context().params.get("bootstrap_server")):
-        return None, None
-    settings = command_settings()
-    return servers, overlay(settings.of_file, settings.given)
+def _with_settings(place: str | None, login: Login, settings: ClientSettings) -> tuple[str | None, Login]:
+    """A URL from `-X` gets the file's login only if the file has that URL too."""
+    try:
+        place, login = with_client_file(place, login, {URL: place or "", **settings.given})
+        own = {key: value for key, value in settings.given.items() if key != URL}
+        return with_client_file(place, login, overlay(settings.of_file, own))
+    except ValueError as error:
+        raise CommandError(f"{settings.source or '-X'}: {error}", exit_code=2) from None
 
 
-def _default_cluster() -> tuple[str | None, Mapping[str, str] | None]:
+def _cluster_of_command() -> tuple[str | None, ClientSettings | None]:
+    servers = click.get_current_context().params.get("bootstrap_server")
+    return (servers, command_settings()) if servers else (None, None)
+
+
+def _default_cluster(*, is_needed: bool) -> tuple[str | None, ClientSettings | None]:
+    """Without `is_needed`, only a client file that the user has named."""
+    said, named = given("command_config"), os.environ.get(_FILE_VARIABLE)
+    file = said or (Path(named) if named else None)
+    read = functools.cache(_read)  # a pipe can be read only once
+    if not is_needed or (said and read(said).get(URL)):
+        return None, file and read(file)
     try:
         found = find(None)
     except CommandError as error:
         from odradek.dev.discovery.running import running_clusters
 
-        if len(running_clusters()) > 1:
+        if len(running_clusters()) > 1 and not (file and read(file).get(URL)):
             text = "several dev clusters are running: pass a URL from `odradek dev status` as --schema-registry"
             raise CommandError(text, exit_code=2) from error
-        return None, None
-    named = os.environ.get("ODRADEK_COMMAND_CONFIG")
-    file = found.command_config if found.profile or not named else Path(named)
-    return found.servers, None if file is None else read_settings(file, f"command-config {file}")
+        return None, file and read(file)
+    file = said or (found.command_config if found.profile or not named else file)
+    return found.servers, file and read(file)
+
+
+def _read(file: Path) -> ClientSettings:
+    source = f"command-config {file}"
+    return ClientSettings(of_file=read_settings(file, source), source=source)
 
 
 def opened(place: str, option: str, arguments: Mapping[str, Any]) -> Registry:
