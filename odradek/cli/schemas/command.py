@@ -11,13 +11,13 @@ from typing import Any, TypeVar
 
 import click
 
-from odradek.cli.schemas.files import read_schema, with_references
-from odradek.cli.schemas.registry_options import admin_of, chosen_registry, opened, registry_options
+from odradek.cli.schemas.files import read_schema, reference_advice, with_references
+from odradek.cli.schemas.registry_options import admin_of, chosen_registry, client_file_option, opened, registry_options
 from odradek.cli.terminal.output import document, line, note, output_option, rows, say, warn
 from odradek.cli.terminal.table import escaped
 from odradek.client.errors import CommandError
 from odradek.schemas.errors import RegistryError
-from odradek.schemas.registry.admin import LATEST, Json, RefusedError, RegistryAdmin
+from odradek.schemas.registry.admin import INVALID_SCHEMA, LATEST, Json, RefusedError, RegistryAdmin
 from odradek.schemas.registry.client import AVRO, JSON, PROTOBUF
 from odradek.schemas.registry.copying import Report, carry_out, plan_copy
 from odradek.schemas.registry.text import differences, readable, reference_lines
@@ -30,7 +30,6 @@ _SOURCE_PASSWORD = "ODRADEK_SOURCE_REGISTRY_PASSWORD"
 _LEVELS = ("NONE", *(way + reach for way in ("BACKWARD", "FORWARD", "FULL") for reach in ("", "_TRANSITIVE")))
 _SCHEMA = "SUBJECT[:VERSION]|ID"
 _FILE = click.Path(dir_okay=False, allow_dash=True, readable=False)
-_INVALID_SCHEMA = 42201
 
 
 @click.group("schemas")
@@ -39,8 +38,8 @@ def command() -> None:
 
 
 def _options(function: _F, *, contexts: bool = True) -> _F:
-    help_text = "URL of the registry.  [default: ODRADEK_SCHEMA_REGISTRY, the running `odradek dev`]"
-    function = output_option(function)
+    help_text = "URL of the registry.  [default: ODRADEK_SCHEMA_REGISTRY, the client file, the running `odradek dev`]"
+    function = output_option(client_file_option(function))
     vars(function)["__click_params__"][-1].opts.append("-o")
     return registry_options(function, help_text, metavar="URL", contexts=contexts)
 
@@ -71,6 +70,17 @@ def _registry(exit_code: int = 1) -> Iterator[RegistryAdmin]:
         is_login = isinstance(error, RefusedError) and error.status == 401
         hint = "; use --registry-user and ODRADEK_REGISTRY_PASSWORD" if is_login else ""
         raise CommandError(f"{error}{hint}", exit_code=exit_code) from None
+
+
+@contextlib.contextmanager
+def _advising(file: str, content: Json) -> Iterator[None]:
+    """Completes the refusal of a schema that lacks a reference."""
+    try:
+        yield
+    except RefusedError as error:
+        if error.code == INVALID_SCHEMA:
+            error.args = (f"{error}{reference_advice(file, content, '--reference')}",)
+        raise
 
 
 @command.command("list")
@@ -130,7 +140,8 @@ def _register(subject: str, file: str, kind: str | None, references: tuple[str, 
     content = read_schema(file, kind)
     with _registry() as registry:
         content = with_references(registry, content, references)
-        schema_id = registry.register(subject, content, normalize=normalize)
+        with _advising(file, content):
+            schema_id = registry.register(subject, content, normalize=normalize)
         found = registry.look_up(subject, content, normalize=normalize)
     version = None if found is None else found.version
     text = escaped(f"Registered {subject if found is None else f'{subject}:{version}'} with id {schema_id}.")
@@ -155,9 +166,11 @@ def _check(subject: str, file: str, kind: str | None, references: tuple[str, ...
         try:
             reasons = registry.incompatibilities(name, content, None if name == subject else version)
         except RefusedError as error:
-            if error.code != _INVALID_SCHEMA:
+            if error.code != INVALID_SCHEMA:
                 raise
             reasons = [str(error)]
+    if reasons and "invalid schema" in reasons[0].lower():
+        reasons[0] += reference_advice(file, content, "--reference")
     verdict = f"{file} is not compatible with {subject}:" if reasons else f"{file} is compatible with {subject}."
     text = "\n  ".join(map(escaped, [verdict, *reasons]))
     document({"subject": name, "compatible": not reasons, "reasons": reasons}, lambda: line(text))
@@ -185,7 +198,8 @@ def _diff(
         old_name, facts, before = _find(registry, old)
         if local is not None:
             new_name, after = str(file), with_references(registry, local, references)
-            same = registry.look_up(facts["subject"], after) if facts["subject"] else None
+            with _advising(str(file), after):
+                same = registry.look_up(facts["subject"], after) if facts["subject"] else None
             after = after if same is None else same.content  # as the registry prints it
         elif new is not None:
             new_name, _, after = _find(registry, new)

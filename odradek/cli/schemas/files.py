@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -10,6 +11,7 @@ from pathlib import Path
 from odradek.client.errors import CommandError
 from odradek.network.inputs.limits import load_json
 from odradek.network.inputs.text_files import read_stream, read_text
+from odradek.schemas.neighbours import used_files
 from odradek.schemas.registry.admin import LATEST, Json, RegistryAdmin, content_of
 from odradek.schemas.registry.client import AVRO, JSON, PROTOBUF
 from odradek.schemas.values import subject_and_version
@@ -77,6 +79,18 @@ def _kind_of(text: str, suffix: str) -> str:
     if suffix == ".json" or value.get("type") == "object" or not _JSON_KEYS.isdisjoint(value):
         return JSON
     raise ValueError("it could be Avro or JSON Schema; end its name with .avsc or .json")
+
+
+def reference_advice(file: str, content: Json, option: str) -> str:
+    """The end of the message for an invalid schema, if it uses one that it has no reference for."""
+    named = {each.get("name") for each in content.get("references", ()) if isinstance(each, dict)}
+    used = used_files(Path(file), content.get("schemaType", AVRO), content["schema"])
+    lacking = {name: other for name, other in used.items() if name not in named}
+    if beside := {name: other for name, other in lacking.items() if other is not None}:
+        commands = {f"`odradek schemas register {shlex.join([it.stem, str(it)])}`": None for it in beside.values()}
+        options = " ".join(shlex.join([option, f"{name}={other.stem}"]) for name, other in beside.items())
+        return f"; the schema uses another file, so run {' and '.join(commands)}, and add {options}"
+    return f"; if another schema defines {min(lacking)}, register it and add {option} NAME=SUBJECT" if lacking else ""
 
 
 def with_references(registry: RegistryAdmin, content: Json, references: Sequence[str]) -> Json:

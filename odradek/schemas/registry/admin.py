@@ -20,6 +20,7 @@ Json = dict[str, Any]
 UNSUPPORTED_CONFIGS = {"validateFields": bool, "validateRules": bool, "aliasForDeks": str}
 """Confluent's configs that Odradek's registry refuses to turn on, with their types."""
 
+INVALID_SCHEMA = 42201
 LATEST = "latest"
 NO_SUBJECT, NO_VERSION, NO_SCHEMA = 40401, 40402, 40403
 _SUBJECT_SOFT_DELETED, _VERSION_SOFT_DELETED = 40404, 40406

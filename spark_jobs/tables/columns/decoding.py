@@ -73,9 +73,11 @@ class RawValues:
 class JsonValues:
     """Plain JSON, validated and typed by one JSON Schema. Raises UnsupportedSchemaError."""
 
-    def __init__(self, text: str, has_decimal_integers: bool = False) -> None:
+    def __init__(
+        self, text: str, has_decimal_integers: bool = False, references: tuple[tuple[str, str], ...] = ()
+    ) -> None:
         self.has_decimal_integers = has_decimal_integers
-        self.schema = Schema(FILE_SCHEMA_ID, JSON, text)
+        self.schema = Schema(FILE_SCHEMA_ID, JSON, text, references)
         self.registry = FolderRegistry({FILE_SCHEMA_ID: self.schema}, {}, "--json-schema")
         kind = make_decoder(self.registry.place, self.schema, None).arrow_type
         self._fields = tuple(each.name.lower() for each in kind) if pa.types.is_struct(kind) else ()
