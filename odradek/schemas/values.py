@@ -15,6 +15,7 @@ from odradek.schemas.errors import (
 from odradek.schemas.framing import MAX_SCHEMA_ID, frame_head
 from odradek.schemas.identity import Headers, framed, split
 from odradek.schemas.json_schema.codec import JsonCodec
+from odradek.schemas.json_schema.schema import describes_arrays, parse_json_schema
 from odradek.schemas.protobuf.codec import ProtobufCodec
 from odradek.schemas.registry.client import AVRO, PROTOBUF, Registry, Schema
 
@@ -75,6 +76,12 @@ class ValueEncoder:
         self.schema = schema
         self._codec = _codec(schema, message)
         self._head = frame_head(schema.id)
+
+    def describes_arrays(self) -> bool:
+        """Whether the schema says that a whole value may be an array."""
+        if isinstance(self._codec, AvroCodec):
+            return self._codec.takes_arrays
+        return self.schema.kind != PROTOBUF and describes_arrays(parse_json_schema(self.schema))
 
     def encode(self, value: Any) -> bytes:
         """The frame and the payload. Raises RecordError, whose message starts with "does not match schema N"."""

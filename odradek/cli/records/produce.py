@@ -7,26 +7,30 @@ import os
 import shlex
 import signal
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
 from functools import cached_property, partial
 from pathlib import Path
+from typing import NamedTuple, TypeVar
 
 import click
+from click.core import ParameterSource
 
 from odradek.cli.connection.client import bootstrap_option, cluster
+from odradek.cli.records.json_values import JsonValues, check_json_lines
 from odradek.cli.records.produce_input import (
     BadLine,
     Encode,
     Headers,
     LineReader,
+    LongLine,
     Parsed,
     TextFormat,
     checked_partition,
     encoded,
     parse_json,
 )
-from odradek.cli.records.schema_options import encoders, encoding_options
+from odradek.cli.records.schema_options import Encoder, encoders, encoding_options, has_schema
 from odradek.cli.records.sender import Sender
 from odradek.cli.terminal.option_types import Milliseconds
 from odradek.cli.terminal.output import is_for_people, say, warn
@@ -42,6 +46,7 @@ from odradek.timer.plurals import counted
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 _SIGNAL_CHECK_MS = 100
+_T = TypeVar("_T")
 
 
 _UNITS = (("seconds", 10**8, 10**11), ("microseconds", 10**14, 10**17), ("nanoseconds", 10**17, 2**63))
@@ -74,9 +79,9 @@ class _Command(click.Command):
     help="Read this file instead of standard input. Repeatable.",
 )  # fmt: skip
 @click.option(
-    "--input", "input_format", default="lines", type=click.Choice(["lines", "json"]), show_default=True,
-    help="With json, each line is an object with key, value, headers, timestamp and partition, as `consume --json` "
-    "prints it. A key or value that is a number, boolean, array or object is stored as its JSON text.",
+    "--input", "input_format", default="lines", type=click.Choice(["lines", "json", "json-values"]), show_default=True,
+    help="json: objects with key, value, headers, timestamp and partition, as `consume --json` prints them, or a dump "
+    "of `kcat -J`. json-values: each JSON value is a record's value. Both may be indented, or in an array.",
 )  # fmt: skip
 @click.option("--key-separator", help="Each line is KEY, this separator, VALUE. Empty lines are skipped.")
 @click.option("--key", "-k", help="The key of every record that has none.")
@@ -140,13 +145,18 @@ def command(
         raise CommandError("--ignore-partition requires --input json", exit_code=2)
     stamp = None if timestamp is None else timestamp_ms(timestamp, "--timestamp")
     own_headers = tuple(map(_header, headers))
+    is_chosen = click.get_current_context().get_parameter_source("input_format") is ParameterSource.COMMANDLINE
+    if not is_chosen and key_separator is None and null_marker is None and not has_schema("value"):
+        for path in files:
+            check_json_lines(path)
     encode_key, encode_value = encoders(topic)  # after the checks, because it may register schemas
     text_format = TextFormat(_bytes(key_separator), _bytes(null_marker), encode_key, encode_value)
     is_json = input_format == "json"
     parse = partial(parse_json, encode_key=encode_key, encode_value=encode_value) if is_json else text_format.parse
-    is_plain = not is_json and text_format == TextFormat() and key is None and not headers
+    layout = _json_layout(input_format, encode_value if key_separator is None else None)
+    is_plain = layout is None and text_format == TextFormat() and key is None and not headers
     is_placed = partition is None and not ignore_partition
-    feed = _Feed(None if is_plain else parse, _key(key, encode_key), own_headers, stamp, linger_ms, is_placed)
+    feed = _Feed(None if is_plain else parse, _key(key, encode_key), own_headers, stamp, linger_ms, is_placed, layout)
     sender = None
     try:
         with cluster(bootstrap_server) as client:
@@ -167,8 +177,25 @@ def _check(input_format: str, key: str | None, separator: str | None, null_marke
         raise CommandError("--key-separator cannot be empty", exit_code=2)
     if input_format == "json" and (separator is not None or null_marker is not None):
         raise CommandError("--input json cannot be combined with --key-separator or --null-marker", exit_code=2)
+    if input_format == "json-values" and separator is not None:
+        raise CommandError("--input json-values cannot be combined with --key-separator", exit_code=2)
     if key is not None and separator is not None:
         raise CommandError("--key cannot be combined with --key-separator", exit_code=2)
+
+
+class _JsonLayout(NamedTuple):
+    """How to read input that must be JSON. See `JsonValues` for the first two."""
+
+    invalid: str
+    splits_arrays: bool
+    tries_lines: bool = True
+    """Whether lines are records until one is not, which is faster than looking for the ends of values."""
+
+
+def _json_layout(input_format: str, encoder: Encoder | None) -> _JsonLayout | None:
+    if input_format != "lines":
+        return _JsonLayout("is not valid JSON", splits_arrays=True, tries_lines=input_format == "json")
+    return encoder and _JsonLayout("has a value that is not valid JSON", splits_arrays=not encoder.describes_arrays)
 
 
 def _key(argument: str | None, encode: Encode | None) -> bytes | None:
@@ -200,8 +227,16 @@ class _Feed:
         timestamp: int | None,
         linger_ms: int,
         is_placed: bool = False,
+        layout: _JsonLayout | None = None,
     ) -> None:
         self._parse = parse
+        self._layout = layout
+        self._values: JsonValues | None = None
+        """Of the current file, once its lines are not its records."""
+        self._before = 0
+        """The number of the line before the current file's first."""
+        self._has_records = False
+        """Whether a line of the current file was a record."""
         self._is_placed = is_placed
         """Whether a line chooses its partition."""
         self._defaults = key, headers, timestamp
@@ -263,57 +298,80 @@ class _Feed:
 
     def _read_all(self, sender: Sender, files: tuple[Path, ...]) -> None:
         if not files:
-            self._read(sender, LineReader(sys.stdin.buffer), lambda done: None)
+            self._read(sender, LineReader(sys.stdin.buffer, is_text=self._layout is not None), lambda done: None)
         for path in files:
             if self._interrupts.number is not None:
                 return
             self._files.append((self._number, path))
             with contextlib.ExitStack() as stack:
                 try:
-                    reader = LineReader(stack.enter_context(path.open("rb")))
+                    reader = LineReader(stack.enter_context(path.open("rb")), is_text=self._layout is not None)
                     size = path.stat().st_size
                 except OSError as error:
                     raise BadLine(f"cannot be read: {error.strerror}") from None
                 self._read(sender, reader, stack.enter_context(_progress(path, size)))
 
     def _read(self, sender: Sender, reader: LineReader, show: Callable[[int], None]) -> None:
-        due_ms, before = None, self._number
+        due_ms, self._before, self._values, self._has_records = None, self._number, None, False
+        if self._layout is not None and not self._layout.tries_lines:
+            self._values = self._values_from_here(self._layout)
         while not reader.is_finished and self._interrupts.number is None:
             wait_ms = _SIGNAL_CHECK_MS if due_ms is None else max(0, due_ms - self._clock.monotonic_ms())
-            found = self._next_lines(sender, reader, min(wait_ms, _SIGNAL_CHECK_MS))
-            if reader.has_bare_returns and not self._has_warned_of_returns:
-                self._has_warned_of_returns = True
-                warn(
-                    f"{self._place(before + 1)} contains CR characters, which do not end a record; "
-                    "if they are line ends, convert them with: tr '\\r' '\\n'"
-                )
-            self._add(sender, found)
+            wait_s = min(wait_ms, _SIGNAL_CHECK_MS) / 1000
+            if self._values is None:
+                self._add_lines(sender, reader, wait_s)
+            else:
+                data = _next(sender, reader.read_bytes, wait_s)
+                self._add_values(sender, self._values, data, is_last=reader.is_finished)
             show(reader.bytes_read)
-            if found and reader.is_live and due_ms is None:
+            if sender.first_unsent is not None and reader.is_live and due_ms is None:
                 due_ms = self._clock.monotonic_ms() + self._linger_ms
             if due_ms is not None and due_ms <= self._clock.monotonic_ms():
                 sender.flush()
                 due_ms = None
 
-    def _next_lines(self, sender: Sender, reader: LineReader, wait_ms: int) -> list[bytes]:
+    def _add_lines(self, sender: Sender, reader: LineReader, wait_s: float) -> None:
+        """Where JSON is expected, the first line that is no record is read again as the beginning of JSON values."""
+        first, found = self._number + 1, []
         try:
-            return reader.read(wait_ms / 1000)
-        except OSError as error:
-            raise BadLine(f"cannot be read: {error.strerror}") from None
-        except CommandError:  # the encoding of a later file
-            sender.flush()
-            raise
+            found = _next(sender, reader.read, wait_s)
+            if reader.has_bare_returns and not self._has_warned_of_returns and self._layout is None:
+                self._has_warned_of_returns = True
+                warn(
+                    f"{self._place(self._before + 1)} contains CR characters, which do not end a record; "
+                    "if they are line ends, convert them with: tr '\\r' '\\n'"
+                )
+            if self._parse is None:
+                sender.add_values(found, self._timestamp(), first)
+                self._number += len(found)
+            else:
+                self._add(sender, self._parse, enumerate(found, first))
+        except BadLine as error:
+            if self._layout is None or not (found or isinstance(error, LongLine)):
+                raise
+            self._values = self._values_from_here(self._layout)
+            data = b"\n".join([*found[self._number + 1 - first :], reader.unread()])
+            self._add_values(sender, self._values, data, is_last=reader.is_finished)
 
-    def _add(self, sender: Sender, found: list[bytes]) -> None:
-        parse, add, wall_ms = self._parse, sender.add, self._clock.wall_ms()
-        default_key, more_headers, default_timestamp = self._defaults
-        now = wall_ms if default_timestamp is None else default_timestamp
-        if parse is None:
-            sender.add_values(found, now, self._number + 1)
-            self._number += len(found)
-            return
-        for number, line in enumerate(found, self._number + 1):
-            record = parse(line)
+    def _values_from_here(self, layout: _JsonLayout) -> JsonValues:
+        splits_arrays = layout.splits_arrays and not self._has_records
+        return JsonValues(self._number + 1 - self._before, layout.invalid, splits_arrays=splits_arrays)
+
+    def _add_values(self, sender: Sender, values: JsonValues, data: bytes, *, is_last: bool) -> None:
+        texts = ((self._before + values.line, text) for text in values.cut(data, is_last=is_last))
+        try:
+            self._add(sender, self._parse or TextFormat().parse, texts)
+        finally:
+            self._number = self._before + values.line - 1
+
+    def _timestamp(self) -> int:
+        return self._clock.wall_ms() if self._defaults[2] is None else self._defaults[2]
+
+    def _add(self, sender: Sender, parse: Callable[[bytes], Parsed | None], texts: Iterable[tuple[int, bytes]]) -> None:
+        add, wall_ms, now = sender.add, self._clock.wall_ms(), self._timestamp()
+        default_key, more_headers, _ = self._defaults
+        for number, text in texts:
+            record = parse(text)
             if record is not None:
                 key, value, headers, timestamp, field = record
                 is_placed = self._is_placed and field is not None
@@ -322,7 +380,18 @@ class _Feed:
                     self._check_timestamp(timestamp, wall_ms, number)
                 key = default_key if key is None else key
                 add(key, value, headers + more_headers, now if timestamp is None else timestamp, number, partition)
+                self._has_records = True
             self._number = number
+
+
+def _next(sender: Sender, read: Callable[[float], _T], wait_s: float) -> _T:
+    try:
+        return read(wait_s)
+    except OSError as error:
+        raise BadLine(f"cannot be read: {error.strerror}") from None
+    except CommandError:  # the encoding of a later file
+        sender.flush()
+        raise
 
 
 @contextlib.contextmanager

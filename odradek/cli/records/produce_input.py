@@ -21,6 +21,10 @@ from odradek.timer.plurals import counted
 MAX_LINE_BYTES = 64 * 1024 * 1024
 _READ_BYTES = 256 * 1024
 _JSON_FIELDS = frozenset({"key", "value", "headers", "timestamp", "topic", "partition", "offset", "undecoded"})
+_KCAT_FIELDS = frozenset({
+    "topic", "partition", "offset", "tstype", "ts", "broker", "headers", "key", "payload", "key_schema_id",
+    "value_schema_id",
+})  # fmt: skip
 _BARE_RETURN = re.compile(rb"\r[^\r]")
 
 Headers = tuple[tuple[str, bytes | None], ...]
@@ -34,11 +38,21 @@ class BadLine(Exception):
     """A line that is not a record. The text completes "line N ..."."""
 
 
-class LineReader:
-    """Complete lines of a stream, without their ends and without a UTF-8 byte order mark."""
+class LongLine(BadLine):
+    """`LineReader.unread` has its beginning."""
 
-    def __init__(self, source: BinaryIO) -> None:
+
+class LineReader:
+    """Complete lines of a stream, without their ends and without a UTF-8 byte order mark.
+
+    A stream that `is_text` becomes UTF-8 if its mark names another encoding, as after PowerShell's `>`.
+    """
+
+    def __init__(self, source: BinaryIO, *, is_text: bool = False) -> None:
         self._source: Any = source
+        self._head = b"" if is_text else None
+        """The first bytes, until they show whether there is a mark."""
+        self._decoder: codecs.IncrementalDecoder | None = None
         self._partial = bytearray()
         self._is_first = True
         self.bytes_read = 0
@@ -53,16 +67,15 @@ class LineReader:
 
     def read(self, wait_s: float | None = None) -> list[bytes]:
         """The lines that one read completes; none if nothing arrives within `wait_s`. Raises `BadLine`."""
-        if self.is_live and not wait_for_input(self._source, wait_s):
+        data = self.read_bytes(wait_s)
+        if not data and not self.is_finished:
             return []
-        data = self._source.read1(_READ_BYTES)
-        self.bytes_read += len(data)
-        self.is_finished = not data
-        lines: list[bytes] = data.split(b"\n")
+        lines = data.split(b"\n")
         if self._is_first and _BARE_RETURN.search(self._partial[-1:] + lines[0]):
             self.has_bare_returns |= b"\0" not in self._partial[:_READ_BYTES] + lines[0]
         if len(self._partial) + len(lines[0]) >= MAX_LINE_BYTES:
-            raise BadLine(f"is longer than {MAX_LINE_BYTES} bytes")
+            self._partial += data
+            raise LongLine(f"is longer than {MAX_LINE_BYTES} bytes")
         rest = lines.pop() if data else b""
         if lines:
             lines[0] = bytes(self._partial) + lines[0]
@@ -75,6 +88,30 @@ class LineReader:
             lines[0] = _without_mark(lines[0])
         has_returns = b"\r" in data or lines[0].endswith(b"\r")
         return [line.removesuffix(b"\r") for line in lines] if has_returns else lines
+
+    def read_bytes(self, wait_s: float | None = None) -> bytes:
+        """What one read gives, which may end inside a line. Raises `BadLine`."""
+        if self.is_live and not wait_for_input(self._source, wait_s):
+            return b""
+        data: bytes = self._source.read1(_READ_BYTES)
+        self.bytes_read += len(data)
+        self.is_finished = not data
+        if self._head is not None:
+            data = self._head = self._head + data
+            if 0 < len(data) < len(codecs.BOM_UTF32) and data[0] in b"\0\xfe\xff" and not self.is_finished:
+                return b""
+            self._head = None
+            if (encoding := marked_encoding(data)[1]) not in (None, "UTF-8"):
+                self._decoder = codecs.getincrementaldecoder(str(encoding))()
+        try:
+            return data if self._decoder is None else self._decoder.decode(data, self.is_finished).encode()
+        except UnicodeDecodeError as error:
+            raise BadLine(f"or a later one is not valid {error.encoding.upper()}: {error.reason}") from None
+
+    def unread(self) -> bytes:
+        """What `read` has taken from the stream and not returned, for a caller that goes on with `read_bytes`."""
+        rest, self._partial = bytes(self._partial), bytearray()
+        return rest
 
 
 def _without_mark(line: bytes) -> bytes:
@@ -129,7 +166,7 @@ def encoded(text: bytes, encode: Encode | None, name: str) -> bytes:
 
 
 def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Encode | None = None) -> Parsed | None:
-    """A line as ``odradek consume --json`` writes it. None for a blank line. Raises `BadLine`."""
+    """A line as ``odradek consume --json`` or ``kcat -J`` writes it. None for a blank line. Raises `BadLine`."""
     if not line.strip():
         return None
     try:
@@ -137,9 +174,13 @@ def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Enco
     except LimitError as error:
         raise BadLine(f"cannot be read: {error}") from None
     except ValueError as error:
+        if isinstance(error, UnicodeDecodeError) and (parsed := _of_kcat(line, encode_key, encode_value)):
+            return parsed
         raise BadLine(f"is not valid JSON: {error}") from None
     if not isinstance(record, dict) or "value" not in record:
-        raise BadLine('is not an object with a "value"; omit --input json to send lines as they are')
+        if parsed := _of_kcat(line, encode_key, encode_value):
+            return parsed
+        raise BadLine('is not an object with a "value"; use --input json-values to store each JSON value as it is')
     if unknown := sorted(record.keys() - _JSON_FIELDS):
         raise BadLine(
             f"has the unknown field {unknown[0][:100]!r}; the fields are key, value, headers, timestamp and partition"
@@ -148,9 +189,7 @@ def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Enco
         raise BadLine('has an "undecoded" that is not true or false')
     if is_undecoded:
         encode_key = encode_value = None
-    timestamp, headers = record.get("timestamp"), record.get("headers") or []
-    if timestamp is not None and not (type(timestamp) is int and -1 <= timestamp < 2**63):
-        raise BadLine("has a timestamp that is not an integer number of milliseconds since 1970")
+    timestamp, headers = _timestamp(record.get("timestamp")), record.get("headers") or []
     if not isinstance(headers, list) or not all(_is_header(header) for header in headers):
         raise BadLine('has headers that are not a list of {"key": TEXT, "value": ...}')
     pairs = tuple((header["key"], _data(header.get("value"), "header value")) for header in headers)
@@ -158,6 +197,46 @@ def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Enco
         _data(name, "header key")
     key, value = _part(line, record, "key", encode_key), _part(line, record, "value", encode_value)
     return key, value, pairs, timestamp, record.get("partition")
+
+
+def _of_kcat(line: bytes, encode_key: Encode | None, encode_value: Encode | None) -> Parsed | None:
+    """None unless the line is from ``kcat -J``, whose strings hold a record's bytes even if they are not UTF-8."""
+    text = line.decode("utf-8-sig", "surrogateescape")
+    try:
+        record = load_json(text, parse_number)
+    except ValueError:
+        return None
+    if not isinstance(record, dict) or "payload" not in record or record.keys().isdisjoint(("offset", "topic", "ts")):
+        return None
+    if unknown := sorted(record.keys() - _KCAT_FIELDS):
+        raise BadLine(f"has the field {unknown[0][:100]!r}, which a complete record of `kcat -J` does not have")
+
+    def raw(field: object, name: str) -> bytes | None:
+        try:
+            return field.encode(errors="surrogateescape") if isinstance(field, str) else _data(field, name)
+        except UnicodeEncodeError:
+            raise BadLine(f"has a {name} that is not Unicode text") from None
+
+    def part(name: str, encode: Encode | None) -> bytes | None:
+        field = record.get(name)
+        if encode is not None and isinstance(field, str) and field.startswith("{"):  # a record that holds JSON
+            return encoded(raw(field, name) or b"", encode, name)
+        return raw(field, name) if encode is None and isinstance(field, str) else _part(line, record, name, encode)
+
+    flat = record.get("headers") or []
+    if not isinstance(flat, list) or len(flat) % 2 or not all(isinstance(name, str) for name in flat[::2]):
+        raise BadLine("has headers that are not a list of names and values in turn, as `kcat -J` writes them")
+    for name in flat[::2]:
+        _data(name, "header key")
+    headers = tuple((name, raw(value, "header value")) for name, value in zip(flat[::2], flat[1::2], strict=True))
+    key, value = part("key", encode_key), part("payload", encode_value)
+    return key, value, headers, _timestamp(record.get("ts")), record.get("partition")
+
+
+def _timestamp(field: object) -> int | None:
+    if field is None or (type(field) is int and -1 <= field < 2**63):
+        return field
+    raise BadLine("has a timestamp that is not an integer number of milliseconds since 1970")
 
 
 def checked_partition(field: object, count: int) -> int:

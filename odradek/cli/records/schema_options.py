@@ -1,7 +1,7 @@
 """The schema registry options of ``odradek consume`` and ``odradek produce``.
 
-``ODRADEK_SCHEMA_REGISTRY`` only says where the registry is. It takes an option to turn decoding or encoding on, so that
-the variable changes no command's output by itself. The schema code is imported only then.
+``ODRADEK_SCHEMA_REGISTRY`` and a client file only say where the registry is. It takes an option to turn decoding or
+encoding on, so that they change no command's output by themselves. The schema code is imported only then.
 """
 
 from __future__ import annotations
@@ -40,6 +40,17 @@ _PARTS = ("key", "value")
 _ID = re.compile(r"[0-9]{1,10}")
 
 
+@dataclasses.dataclass(frozen=True)
+class Encoder:
+    """An `Encode` that knows whether its schema is one of arrays."""
+
+    encode: Encode
+    describes_arrays: bool
+
+    def __call__(self, value: object) -> bytes:
+        return self.encode(value)
+
+
 def decoding_options(command: _Command) -> _Command:
     """Adds the options that `decoders` reads."""
     return registry_options(
@@ -48,8 +59,8 @@ def decoding_options(command: _Command) -> _Command:
         kept_option(
             "--decode",
             type=click.Choice(["value", "key", "both"]),
-            help=f"The part to decode, with --schema-registry, {REGISTRY_VARIABLE} or a dev cluster's registry. "
-            "Default: value if --schema-registry is given, otherwise nothing.",
+            help=f"The part to decode, with --schema-registry, {REGISTRY_VARIABLE}, or the registry of the client file "
+            "or of a dev cluster. Default: value if --schema-registry is given, otherwise nothing.",
         ),
     )
 
@@ -68,7 +79,10 @@ def encoding_options(command: _Command) -> _Command:
             help=f"A registered schema that --{part}-schema-file uses. Repeatable.",
         ))  # fmt: skip
         own.append(kept_option(f"--{part}-message", metavar="NAME", help=message_help))
-    registry_help = f"The schema registry, or a directory of schemas. Default: {REGISTRY_VARIABLE}, a dev cluster's."
+    registry_help = (
+        f"The schema registry, or a directory of schemas. Default: {REGISTRY_VARIABLE}, the client file's, a dev "
+        "cluster's."
+    )
     return registry_options(command, registry_help, *own)
 
 
@@ -97,7 +111,7 @@ def decoders() -> tuple[Decode | None, Decode | None]:
     return for_part("key"), for_part("value")
 
 
-def encoders(topic: str) -> tuple[Encode | None, Encode | None]:
+def encoders(topic: str) -> tuple[Encoder | None, Encoder | None]:
     """For the key and the value; None for a part without a schema. Fetches or registers the schemas.
 
     Raises CommandError.
@@ -113,6 +127,11 @@ def encoders(topic: str) -> tuple[Encode | None, Encode | None]:
         for part, option in options.items()
     )
     return key, value
+
+
+def has_schema(part: str) -> bool:
+    """Whether the keys or values are encoded. Raises CommandError."""
+    return _schema_option(part) is not None
 
 
 def _schema_option(part: str) -> str | None:
@@ -142,9 +161,10 @@ def _schema_file(part: str) -> dict[str, Any] | None:
     return read_schema(file, None)
 
 
-def _encoder(registry: Registry, topic: str, part: str, option: str, content: dict[str, Any] | None) -> Encode:
-    from odradek.cli.schemas.files import with_references
-    from odradek.schemas.errors import RecordError, SchemaError
+def _encoder(registry: Registry, topic: str, part: str, option: str, content: dict[str, Any] | None) -> Encoder:
+    from odradek.cli.schemas.files import reference_advice, with_references
+    from odradek.schemas.errors import RecordError, SchemaError, UnsupportedSchemaError
+    from odradek.schemas.registry.admin import INVALID_SCHEMA, RefusedError
     from odradek.schemas.registry.subjects import qualified
     from odradek.schemas.values import ValueEncoder, subject_and_version
 
@@ -155,11 +175,16 @@ def _encoder(registry: Registry, topic: str, part: str, option: str, content: di
     try:
         if content is not None:
             admin = admin_of(registry)
-            schema = admin.register(subject, with_references(admin, content, given(f"{part}_reference")))
+            content = with_references(admin, content, given(f"{part}_reference"))
+            schema = admin.register(subject, content)
             registry = dataclasses.replace(admin, subject=qualified(subject, admin.subject or ""))  # ids are by context
         encoder = ValueEncoder(registry, schema, given(f"{part}_message"))
     except SchemaError as error:
-        raise CommandError(f"{option}: {error}") from None
+        is_refused = isinstance(error, RefusedError) and error.code == INVALID_SCHEMA
+        advice = ""
+        if content is not None and (is_refused or isinstance(error, UnsupportedSchemaError)):
+            advice = reference_advice(given(f"{part}_schema_file"), content, f"--{part}-reference")
+        raise CommandError(f"{option}: {error}{advice}") from None
 
     def encode(value: object) -> bytes:
         try:
@@ -168,7 +193,7 @@ def _encoder(registry: Registry, topic: str, part: str, option: str, content: di
             reason = f"{error}; correct the input, or choose another schema with {option}"
             raise BadLine(f"has a key that {reason}" if part == "key" else reason) from None
 
-    return encode
+    return Encoder(encode, encoder.describes_arrays())
 
 
 def _refuse_unused(needed: str) -> None:
