@@ -46,7 +46,7 @@ def odradek(servers, line):
 
 
 def healthy(servers, brokers):
-    limits = "--skew-warning 100 --disk-warning 101 --disk-critical 101"
+    limits = "--disk-warning 101 --disk-critical 101"
     return odradek(servers, f"cluster health --brokers {brokers} --wait-ms {TIMEOUT_S * 1000} {limits}").out
 
 

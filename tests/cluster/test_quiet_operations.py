@@ -73,7 +73,7 @@ def test_routine_operations_log_no_warning(zookeeper, tmp_path):
         assert done.code == 0, done
 
     def wait_healthy():
-        odradek("cluster health --brokers 3 --wait-ms 120000 --skew-warning 100 --disk-warning 101 --disk-critical 101")
+        odradek("cluster health --brokers 3 --wait-ms 120000 --disk-warning 101 --disk-critical 101")
 
     with running_cluster(["odradek"] * 3, tmp_path, f"{zookeeper}/quiet", SETTINGS) as cluster:
         odradek(f"topics create orders --partitions {PARTITIONS}")

@@ -53,7 +53,7 @@ class Restorable(Orders):
             wait_in_sync(self, TOPIC)
 
     def health(self):
-        return run("cluster", "health", "-b", self.running[0].address, "--skew-warning", "100")
+        return run("cluster", "health", "-b", self.running[0].address)
 
     def lose_broker_1_after_a_backup(self):
         """It has no sign of what the others do afterwards."""

@@ -143,7 +143,7 @@ def new_cluster(tmp_path, chroot):
 def test_files_that_return_to_stopped_brokers_are_set_aside(new_cluster, replicas, pattern):
     cluster = new_cluster(replicas)
     cluster.park(pattern)
-    health = "cluster", "health", "--disk-warning=101", "--disk-critical=101", "--skew-warning=100", "--wait-ms=30000"
+    health = "cluster", "health", "--disk-warning=101", "--disk-critical=101", "--wait-ms=30000"
     assert "Set aside" not in cluster.command(*health).out
     with cluster.stopped():
         cluster.put_back()

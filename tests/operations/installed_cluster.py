@@ -13,7 +13,7 @@ from tests.operations.pages import blocks_in, exit_codes, fenced, page_text
 from tests.support.paths import ROOT
 from tests.support.polling import eventually
 
-HEALTH = "odradek cluster health --wait-ms 120000 --skew-warning 100"
+HEALTH = "odradek cluster health --wait-ms 120000"
 WITH_ZOOKEEPER = "--zookeeper-config /etc/odradek/$ID.properties"
 _SOURCES = {"Applications": HUB, "Operators": HUB, "Prometheus": next(iter(NAMES))}
 

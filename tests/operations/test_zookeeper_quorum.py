@@ -60,7 +60,7 @@ def test_a_quorum_is_lost_and_comes_back(ensemble: Ensemble, tmp_path: Path) -> 
 
         ensemble.start(0)  # two of three are a quorum again
         ensemble.wait_ready()
-        odradek(cluster, "cluster health --wait-ms 120000 --skew-warning 100 --disk-warning 101 --disk-critical 101")
+        odradek(cluster, "cluster health --wait-ms 120000 --disk-warning 101 --disk-critical 101")
         eventually(lambda: run("topics", "create", "after", "-b", cluster.bootstrap).code == 0)
         cluster.wait_topic("after", 1)
         odradek(cluster, "produce orders", stdin=b"all well\n")

@@ -104,7 +104,7 @@ class Site:
         return run("remote", *words, "--store", self.store.as_uri())
 
     def health(self):
-        return run("cluster", "health", "--skew-warning", "100", "--disk-warning", "100", "-b", self.cluster.bootstrap)
+        return run("cluster", "health", "--disk-warning", "100", "-b", self.cluster.bootstrap)
 
     def advice(self, verb):
         """The command that the health check names."""

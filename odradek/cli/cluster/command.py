@@ -188,11 +188,10 @@ def _print_description(facts: dict[str, object]) -> None:
 )
 @click.option(
     "--skew-warning",
-    default=10,
-    show_default=True,
     type=click.IntRange(0, 100),
     metavar="PERCENT",
-    help="Warn if more than this percentage of partitions is not led by an available preferred replica.",
+    help="Warn if more than this percentage of partitions is not led by an available preferred replica. "
+    "If not set, uneven leaders are only shown.",
 )
 @click.option(
     "--brokers",
@@ -220,7 +219,7 @@ def health(
     bootstrap_server: str,
     disk_warning: int,
     disk_critical: int,
-    skew_warning: int,
+    skew_warning: int | None,
     brokers: int,
     wait_ms: int,
     ignore_tiering: bool = False,
@@ -233,8 +232,8 @@ def health(
     The exit code is meant for monitoring:
       0  healthy
       1  warning: offline brokers, brokers with incomplete metadata, under-replicated partitions, a nearly full
-         disk, failures of tiered storage, too many partitions without their preferred leader, processes of one
-         machine with different listeners or certificates, or a ZooKeeper server that does not serve
+         disk, failures of tiered storage, processes of one machine with different listeners or certificates,
+         a ZooKeeper server that does not serve, or leaders that are more uneven than --skew-warning
       2  critical: no controller, partitions offline or under min.insync.replicas, fewer brokers than --brokers,
          an unresponsive or isolated broker, a failed log directory, a full disk, a damaged leader, or no ZooKeeper
          quorum

@@ -90,7 +90,8 @@ class Limits:
 
     disk_warning: int
     disk_critical: int
-    skew_warning: int
+    skew_warning: int | None
+    """None accepts any leaders: every restart leaves them uneven, and the controller moves them back by itself."""
     brokers: int = 0
     """So many brokers have to run, and each has to know all of them."""
     ignores_tiering: bool = False
@@ -367,7 +368,7 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
     for broker, problem in () if limits.ignores_tiering else picture.tiering.items():
         tell(Severity.WARNING, f"tiered storage on broker {broker}: {problem}")
     skew = _skew(picture)
-    if skew > limits.skew_warning:
+    if limits.skew_warning is not None and skew > limits.skew_warning:
         text = f"{skew} % of the partitions are not led by their preferred replica; run `odradek elect-leaders --all`"
         tell(Severity.WARNING, text)
     return sorted(found, key=lambda finding: -finding.severity)

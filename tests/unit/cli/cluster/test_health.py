@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 from typing import cast
 
 import click
 import pytest
+from click.testing import CliRunner
 
-from odradek.cli.cluster import health
+from odradek.cli.cluster import command, health
 from odradek.cli.cluster.health import Disk, Finding, Lag, Limits, Picture, Severity, findings
 from odradek.cli.main import odradek
 from odradek.client.errors import CommandError
@@ -171,6 +173,24 @@ def test_leaders_that_are_not_where_they_belong() -> None:
     assert skewed(2).leaders == {0: 8, 1: 2, 2: 0}
     # A preferred replica that is out of sync cannot lead.
     assert picture(partition(0, 1, [0, 1], [1])).not_preferred == []
+
+
+@pytest.mark.parametrize(("options", "looks"), [("", 1), ("--skew-warning 0", 2)])
+def test_uneven_leaders_are_awaited_only_on_request(options, looks, monkeypatch):
+    pictures = [picture(partition(0, leader, [0, 1], [0, 1])) for leader in (1, 0)]
+    monkeypatch.setattr(command, "cluster", nullcontext)
+    monkeypatch.setattr(command, "look", lambda client: pictures.pop(0))
+    done = CliRunner().invoke(odradek, f"cluster health -b 127.0.0.1:1 --wait-ms 60000 {options}")
+    assert (done.exit_code, 2 - len(pictures)) == (0, looks), done.output
+
+
+@pytest.mark.parametrize(("options", "code"), [("", 0), ("--skew-warning 0", 1), ("--skew-warning 100", 0)])
+def test_uneven_leaders_are_shown_and_fail_only_on_request(options, code, monkeypatch):
+    monkeypatch.setattr(command, "cluster", nullcontext)
+    monkeypatch.setattr(command, "look", lambda client: picture(partition(0, 1, [0, 1], [0, 1])))
+    done = CliRunner().invoke(odradek, f"cluster health -b 127.0.0.1:1 {options}")
+    assert done.exit_code == code, done.output
+    assert "1 not preferred" in done.output
 
 
 def test_the_largest_lag() -> None:
