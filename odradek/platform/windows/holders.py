@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 import os
 import shutil
+import stat
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -23,17 +24,17 @@ import winerror
 
 from odradek.platform.errors import HeldError
 from odradek.platform.windows.errors import checked
-from odradek.platform.windows.paths import long_path, plain_path
+from odradek.platform.windows.paths import LOCAL, long_path, plain_path
 from odradek.timer.clock import SystemClock, pause
 
 T = TypeVar("T")
 
 SHARE_ALL = win32file.FILE_SHARE_READ | win32file.FILE_SHARE_WRITE | win32file.FILE_SHARE_DELETE
-_OF_A_HOLDER = (winerror.ERROR_SHARING_VIOLATION, winerror.ERROR_LOCK_VIOLATION, winerror.ERROR_USER_MAPPED_FILE)
-_AMBIGUOUS = (winerror.ERROR_ACCESS_DENIED, winerror.ERROR_DIR_NOT_EMPTY, winerror.ERROR_DELETE_PENDING)
-"""An open target, an open file in a folder and a deleted file that is still open cause these, but so do permissions."""
-_DOUBT_MS = 2_000
-"""An ambiguous error counts as real once no holder has been found for this long."""
+_CONFLICTS = (winerror.ERROR_SHARING_VIOLATION, winerror.ERROR_LOCK_VIOLATION, winerror.ERROR_USER_MAPPED_FILE)
+_OF_A_HOLDER = (*_CONFLICTS, winerror.ERROR_DIR_NOT_EMPTY, winerror.ERROR_DELETE_PENDING)
+_DENIED = winerror.ERROR_ACCESS_DENIED
+"""An open target, an open file in a folder and a deleted file that is still open cause it, but so do permissions."""
+_BRIEF_DOUBT_MS, _LONG_DOUBT_MS = 2_000, 120_000
 _DISCARD_MS = 10_000
 _MAX_PAUSE_MS = 100
 
@@ -59,15 +60,42 @@ def patiently(call: Callable[[], T], path: str, removed: Sequence[str] = ()) -> 
         try:
             return call()
         except OSError as error:
-            if error.winerror not in (*_OF_A_HOLDER, *_AMBIGUOUS):
+            if error.winerror not in (*_OF_A_HOLDER, _DENIED):
                 raise
             if waited_ms >= _limit_ms.get():
                 raise HeldError(f"{plain_path(path)} is in use") from error
             if error.winerror in _OF_A_HOLDER or any(map(is_open, removed)):
                 held_ms = waited_ms
-            elif waited_ms - held_ms > _DOUBT_MS:
+            elif waited_ms - held_ms > _BRIEF_DOUBT_MS and waited_ms - held_ms > _doubt_ms(error, path, removed):
                 raise
         waited_ms = _wait(waited_ms)
+
+
+def _doubt_ms(error: OSError, path: str, removed: Sequence[str]) -> float:
+    """How long a denial is put down to a holder that does not show in share modes, as a scanner's driver need not.
+
+    That is for ever if the rights that the call needs are seen to be there, and briefly if a lasting cause is seen.
+    """
+    if removed:
+        files = [*removed, error.filename or path]
+        is_onto_a_folder = len(removed) > 1 and os.path.isdir(removed[-1])
+    elif path.startswith(LOCAL):  # as in a log directory
+        files, is_onto_a_folder = [path], os.path.isdir(path)
+    else:
+        return _BRIEF_DOUBT_MS
+    if is_onto_a_folder or any(map(_is_protected, files)):
+        return _BRIEF_DOUBT_MS
+    # A file's own permissions cannot be told from a scanner that denies every open.
+    is_unsure = not removed or any(_refusal(each, ntsecuritycon.DELETE) == _DENIED for each in files)
+    return _LONG_DOUBT_MS if is_unsure else math.inf
+
+
+def _is_protected(path: str) -> bool:
+    """Whether the file is read-only, or this user may not write to its folder."""
+    with suppress(OSError):
+        if os.lstat(path).st_file_attributes & stat.FILE_ATTRIBUTE_READONLY:
+            return True
+    return _refusal(os.path.dirname(os.path.abspath(path)), ntsecuritycon.FILE_ADD_FILE) == _DENIED
 
 
 def retry_whole(work: Callable[[], None]) -> None:
@@ -114,8 +142,15 @@ def is_open(path: str) -> bool:
 
 def _conflicts(path: str, sharing: int) -> bool:
     """Whether a holder refuses to let the file be opened for deletion, with that share mode."""
+    return _refusal(path, ntsecuritycon.DELETE, sharing, flags=0) in _CONFLICTS
+
+
+def _refusal(
+    path: str, access: int, sharing: int = SHARE_ALL, flags: int = win32file.FILE_FLAG_BACKUP_SEMANTICS
+) -> int | None:
+    """The error with which an open fails, if any. The default `flags` allow a folder."""
     try:
-        checked(win32file.CreateFile, path, ntsecuritycon.DELETE, sharing, None, win32file.OPEN_EXISTING, 0, 0).Close()
+        checked(win32file.CreateFile, path, access, sharing, None, win32file.OPEN_EXISTING, flags, 0).Close()
     except OSError as error:
-        return error.winerror in _OF_A_HOLDER
-    return False
+        return error.winerror
+    return None

@@ -10,15 +10,15 @@ import sys
 
 assert sys.platform == "win32"
 
-_LOCAL, _SHARE = "\\\\?\\", "\\\\?\\UNC\\"
+LOCAL, _SHARE = "\\\\?\\", "\\\\?\\UNC\\"
 
 
 def long_path(path: str | os.PathLike[str]) -> str:
-    if (path := os.fspath(path)).startswith(_LOCAL):
+    if (path := os.fspath(path)).startswith(LOCAL):
         return path
     path = os.path.abspath(path)
-    return _SHARE + path[2:] if path.startswith("\\\\") else _LOCAL + path
+    return _SHARE + path[2:] if path.startswith("\\\\") else LOCAL + path
 
 
 def plain_path(path: str) -> str:
-    return "\\\\" + path.removeprefix(_SHARE) if path.startswith(_SHARE) else path.removeprefix(_LOCAL)
+    return "\\\\" + path.removeprefix(_SHARE) if path.startswith(_SHARE) else path.removeprefix(LOCAL)

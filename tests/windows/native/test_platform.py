@@ -9,13 +9,17 @@ import subprocess
 import sys
 import threading
 import time
+from pathlib import Path
 
 import psutil
 import pytest
+import pywintypes
+import win32file
+import winerror
 from support import eventually, have_ended, hold, python
 
 from odradek.platform import processes
-from odradek.platform.files import HeldError, fs, locks, long_path, plain_path, waiting_at_most
+from odradek.platform.files import HeldError, fs, locks, long_path, plain_path, read_bytes, remove_tree, waiting_at_most
 from odradek.platform.sockets import Selector
 
 BYTES = b"a\r\nb\n\x1a\x00c"
@@ -72,6 +76,58 @@ def test_a_rename_outwaits_its_holder(tmp_path, held):
         threading.Timer(3, handle.Close).start()  # longer than an error without a holder is doubted
         fs.replace(tmp_path / "source", tmp_path / "target")
     assert [each.read_text() for each in tmp_path.iterdir()] == ["source"]
+
+
+def deny(monkeypatch, owner, name, error, for_s=3):
+    """As a scanner's driver may: the call is refused for longer than a brief doubt, and no share mode shows it."""
+    original, end = getattr(owner, name), time.monotonic() + for_s
+
+    def call(path, *rest, **named):
+        if time.monotonic() < end and os.path.basename(path) == "scanned":
+            raise error
+        return original(path, *rest, **named)
+
+    monkeypatch.setattr(owner, name, call)
+
+
+@pytest.mark.parametrize("make", [Path.touch, Path.mkdir])
+def test_a_rename_outwaits_a_holder_that_does_not_show(tmp_path, monkeypatch, make):
+    make(tmp_path / "scanned")
+    deny(monkeypatch, os, "replace", OSError(0, "Access is denied", None, winerror.ERROR_ACCESS_DENIED))
+    fs.rename(tmp_path / "scanned", tmp_path / "renamed")
+    assert os.listdir(tmp_path) == ["renamed"]
+
+
+@pytest.mark.parametrize("code", [winerror.ERROR_ACCESS_DENIED, winerror.ERROR_DIR_NOT_EMPTY])
+def test_a_folders_removal_outwaits_a_holder_that_does_not_show(tmp_path, monkeypatch, code):
+    (tmp_path / "scanned").mkdir()
+    deny(monkeypatch, os, "rmdir", OSError(0, "Refused", None, code))
+    remove_tree(str(tmp_path / "scanned"))
+    assert os.listdir(tmp_path) == []
+
+
+def test_an_open_in_a_log_directory_outwaits_a_holder_that_does_not_show(tmp_path, monkeypatch):
+    (tmp_path / "scanned").write_bytes(BYTES)
+    deny(monkeypatch, win32file, "CreateFile", pywintypes.error(winerror.ERROR_ACCESS_DENIED, "CreateFile", "Denied"))
+    assert read_bytes(Path(long_path(tmp_path / "scanned"))) == BYTES
+
+
+@pytest.mark.parametrize("cause", ["a read-only target", "a folder as the target", "no right to the folder"])
+def test_a_denial_with_a_lasting_cause_is_an_error(tmp_path, monkeypatch, cause):
+    (folder := tmp_path / "scanned").mkdir()
+    (source := folder / "scanned").touch()
+    target = folder / "target"
+    if cause == "a read-only target":
+        target.touch()
+        target.chmod(0o444)
+    elif cause == "a folder as the target":
+        target.mkdir()
+    else:
+        denial = pywintypes.error(winerror.ERROR_ACCESS_DENIED, "CreateFile", "Denied")
+        deny(monkeypatch, win32file, "CreateFile", denial, 600)
+    deny(monkeypatch, os, "replace", OSError(0, "Access is denied", None, winerror.ERROR_ACCESS_DENIED), 600)
+    with waiting_at_most(10_000), pytest.raises(PermissionError):
+        fs.replace(source, target)
 
 
 def test_a_rename_takes_the_name_of_an_open_file_but_not_before_its_source_is_free(file, tmp_path):
