@@ -27,6 +27,7 @@ from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFail
 from odradek.timer.backoff import Backoff
 
 if TYPE_CHECKING:
+    from odradek.network.client.spare_connections import SpareConnections
     from odradek.network.protocol.message import Request
     from odradek.timer.clock import Clock
 
@@ -127,6 +128,7 @@ class ClusterClient:
         max_idle_ms: int = 540_000,
         warn: Callable[[str], None] | None = None,
         on_lost_response: Callable[[Request], None] | None = None,
+        spares: SpareConnections | None = None,
     ) -> None:
         """`bootstrap` is `host:port,host:port` or a list. `topic_patience_ms` is how long a topic that a broker does
         not know is asked for again, as it may have been made a moment ago. Raises ValueError for an address that is
@@ -143,6 +145,8 @@ class ClusterClient:
 
         Every request is sent again if its connection fails, although the broker may have carried it out.
         `on_lost_response` is told of each such request.
+
+        The client takes connections from `spares` before it opens any, and `close` leaves its idle ones there.
         """
         addresses = parse_bootstrap(bootstrap)
         self.waits = LongWaits(clock, warn, addresses)
@@ -166,6 +170,7 @@ class ClusterClient:
             max_idle_ms=max_idle_ms,
             waits=self.waits,
             on_lost_response=on_lost_response,
+            spares=spares,
             _has_left=lambda broker: self.lookout.has_left(broker),
         )
         self._any = AnyBroker(addresses, self._pool, clock, self.waits)

@@ -199,6 +199,15 @@ class Connection:
             if not self._users:
                 self._socket.close()
 
+    def close_descriptor(self) -> None:
+        """Close an idle connection without a shutdown, which would end it also for another process that shares it."""
+        self._closed = True
+        self._socket.close()
+
+    def adopt(self, socket_timeout_ms: int, has_left: Callable[[], bool]) -> None:
+        """Give an idle connection the settings of its next owner."""
+        self._socket_timeout_ms, self._has_left = socket_timeout_ms, has_left
+
     @contextlib.contextmanager
     def _in_use(self) -> Iterator[None]:
         """Keeps the descriptor until the block is over, also where another thread calls `close` meanwhile: a thread on

@@ -22,6 +22,7 @@ from odradek.network.version import SOFTWARE_NAME, VERSION
 from odradek.timer.backoff import Backoff
 
 if TYPE_CHECKING:
+    from odradek.network.client.spare_connections import SpareConnections
     from odradek.network.protocol.message import Request
     from odradek.timer.clock import Clock
 
@@ -111,8 +112,11 @@ class ConnectionPool:
         max_idle_ms: int = -1,
         waits: LongWaits | None = None,
         on_lost_response: Callable[[Request], None] | None = None,
+        spares: SpareConnections | None = None,
         _has_left: Callable[[BrokerAddress], bool] = lambda broker: False,
     ) -> None:
+        self._spares = spares
+        self._send_timeout_ms = send_timeout_ms
         self._has_left = _has_left
         self._on_lost_response = on_lost_response
         self._waits = waits or LongWaits(clock)
@@ -210,15 +214,20 @@ class ConnectionPool:
             return versions
 
     def close(self) -> None:
-        """Close every connection; calls that wait for an answer fail."""
+        """Close every connection, except idle ones that become spares; calls that wait for an answer fail."""
         with self._condition:
             self._closed = True
             self._has_left = lambda broker: False  # it refers to the client, which only a full collection would free
-            connections = [each for idle in self._idle.values() for each, _ in idle] + list(self._busy)
+            idle, busy = [each for kept in self._idle.values() for each, _ in kept], list(self._busy)
             self._idle.clear()
             self._condition.notify_all()
-        for connection in connections:
+        for connection in busy:
             connection.close()
+        for connection in idle:
+            if self._spares is None:
+                connection.close()
+            else:
+                self._spares.keep(connection)
 
     def _left(self, deadline_ms: int) -> int:
         return max(1, deadline_ms - self._clock.monotonic_ms())
@@ -279,7 +288,7 @@ class ConnectionPool:
         def has_left() -> bool:
             return self._has_left(BrokerAddress(history.broker_id, broker.host, broker.port))
 
-        connection = self._open_connection(
+        connection = self._spare(broker, has_left) or self._open_connection(
             broker.host, broker.port, connect_timeout_ms=timeout, rotation=rotation, _has_left=has_left
         )
         with self._condition:
@@ -287,6 +296,15 @@ class ConnectionPool:
             if self._closed:
                 connection.close()
         return connection
+
+    def _spare(self, broker: BrokerAddress, has_left: Callable[[], bool]) -> Connection | None:
+        """It counts as new, so its broker has to show that it responds."""
+        while self._spares is not None and (connection := self._spares.take(broker.host, broker.port)):
+            if not _was_closed_by_peer(connection):
+                connection.adopt(self._send_timeout_ms, has_left)
+                return connection
+            connection.close()
+        return None
 
     def _negotiate(
         self, broker: BrokerAddress, connection: Connection, deadline_ms: int

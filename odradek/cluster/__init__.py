@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.cluster import started
 from odradek.cluster.fault import Fault, Rule
+from odradek.cluster.produce_order import ProduceOrder
 from odradek.cluster.supervisor import Connection, SupervisorProcess
 from odradek.cluster.values import Record, SchemaRegistry, config_of
 from odradek.cluster.waiting import awaitable, suggesting
@@ -110,6 +111,7 @@ class Cluster:
         self._process: SupervisorProcess | None = None
         self._connection: Connection | None = None
         self._description: dict[str, Any] = {}
+        self._order = ProduceOrder()
 
     # ------------------------------------------------------------------ from start to stop
 
@@ -298,8 +300,9 @@ class Cluster:
         """Wait for the first ``count`` records of a topic, or without ``count`` return all that it holds now.
 
         Each call reads from the start, without a group and with `read_committed`. A record has `value`, `key`,
-        `headers`, `partition`, `offset` and `timestamp`. Partitions keep their order and are merged by timestamp.
-        After ``timeout`` seconds, it raises `odradek.errors.ClusterTimeoutError`.
+        `headers`, `partition`, `offset` and `timestamp`. Partitions keep their order and are merged by timestamp, and
+        then by the order of the `produce` calls. After ``timeout`` seconds, it raises
+        `odradek.errors.ClusterTimeoutError`.
         """
         if not isinstance(count, int | None):
             raise TypeError(f"count must be an int, not {type(count).__name__}")
@@ -349,7 +352,7 @@ class Cluster:
     def _group(self, group: str, timeout: float) -> GroupWatch:
         from odradek.cluster.groups import GroupWatch
 
-        return GroupWatch(self._client_settings(timeout), group, timeout)
+        return GroupWatch(self._client_settings(timeout), self._connected().to_brokers, group, timeout)
 
     def _fetch_counter(self, topic: str, partition: int, client_id: str) -> Fault:
         """A fault that only counts the next fetch."""
@@ -369,7 +372,7 @@ class Cluster:
     def _exchange(self, topic: str, timeout: float) -> Exchange:
         from odradek.cluster.records import Exchange
 
-        return Exchange(self._client_settings(timeout), topic, timeout)
+        return Exchange(self._client_settings(timeout), self._connected().to_brokers, self._order, topic, timeout)
 
     def kill(self, broker: int) -> None:
         """Send SIGKILL. Other brokers notice after `zookeeper.session.timeout.ms` (6 s unless configured)."""
@@ -475,9 +478,7 @@ class Cluster:
             follower(self, change)
 
     def _ask(self, do: str, **arguments: Any) -> Any:
-        connection, process = self._connection, self._process
-        if connection is None:
-            raise ClusterError("the cluster is not running; call start() first")
+        connection, process = self._connected(), self._process
         try:
             return connection.ask(do, **arguments)
         except ClusterError as error:
@@ -493,9 +494,13 @@ class Cluster:
         return self._known("own_client")
 
     def _known(self, name: str) -> Any:
-        if self._connection is None:
-            raise ClusterError("the cluster is not running; call start() first")
+        self._connected()
         return self._description[name]
+
+    def _connected(self) -> Connection:
+        if (connection := self._connection) is None:
+            raise ClusterError("the cluster is not running; call start() first")
+        return connection
 
     def _check(self, broker: int) -> int:
         if not 0 <= broker < self.brokers:

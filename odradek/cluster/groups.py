@@ -19,6 +19,7 @@ from odradek.cluster.records import TimedCall, offsets_of
 from odradek.cluster.waiting import blocks_a_loop, is_abandoned
 from odradek.errors import ClusterError, ClusterTimeoutError
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.spare_connections import SpareConnections
 from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import pause
 from odradek.timer.plurals import counted
@@ -35,10 +36,10 @@ _MAX_LISTED = 10
 class GroupWatch(TimedCall):
     """One call about a group. The methods raise ClusterError."""
 
-    def __init__(self, settings: Mapping[str, str], group: str, timeout_s: float) -> None:
+    def __init__(self, settings: Mapping[str, str], spares: SpareConnections, group: str, timeout_s: float) -> None:
         if not isinstance(group, str):
             raise TypeError(f"the group must be a str, not {type(group).__name__}")
-        super().__init__(settings, timeout_s)
+        super().__init__(settings, spares, timeout_s)
         self._group = group
         self._began_ms = self._clock.monotonic_ms()
 

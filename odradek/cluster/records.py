@@ -19,6 +19,7 @@ from odradek.client.outgoing import Batch
 from odradek.client.producer import ProduceError, Producer, ProducerSettings
 from odradek.client.routing import Failure, is_retriable
 from odradek.cluster.advice import for_python
+from odradek.cluster.produce_order import ProduceOrder
 from odradek.cluster.values import Record
 from odradek.cluster.waiting import is_abandoned
 from odradek.errors import ClusterError, ClusterTimeoutError
@@ -26,6 +27,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.client.security import client_security
+from odradek.network.client.spare_connections import SpareConnections
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import UnfrozenClock, pause
 from odradek.timer.plurals import counted
@@ -41,9 +43,9 @@ _RECORD_OVERHEAD = 16
 
 
 class TimedCall:
-    """One call of a `Cluster`, with a client of its own and a deadline."""
+    """One call of a `Cluster`, with a deadline, and a client of its own on the connections of earlier calls."""
 
-    def __init__(self, settings: Mapping[str, str], timeout_s: float) -> None:
+    def __init__(self, settings: Mapping[str, str], spares: SpareConnections, timeout_s: float) -> None:
         self._clock = UnfrozenClock()
         self._timeout_s = timeout_s
         timeout_ms = int(min(timeout_s, 1e9) * 1000)
@@ -57,6 +59,7 @@ class TimedCall:
             connect_timeout_ms=request_ms,
             topic_patience_ms=0,
             wrap=client_security(settings, self._clock),
+            spares=spares,
         )
 
     def _left_ms(self) -> int:
@@ -66,10 +69,13 @@ class TimedCall:
 class Exchange(TimedCall):
     """One `produce` or `consume` of a topic. Both raise ClusterError."""
 
-    def __init__(self, settings: Mapping[str, str], topic: str, timeout_s: float) -> None:
+    def __init__(
+        self, settings: Mapping[str, str], spares: SpareConnections, order: ProduceOrder, topic: str, timeout_s: float
+    ) -> None:
         if not isinstance(topic, str):
             raise TypeError(f"the topic must be a str, not {type(topic).__name__}")
-        super().__init__(settings, timeout_s)
+        super().__init__(settings, spares, timeout_s)
+        self._order = order
         self._topic = topic
 
     def produce(
@@ -112,6 +118,8 @@ class Exchange(TimedCall):
                 raise self._error(error, progress()) from None
             finally:
                 producer.close()
+        if (topic := self._client.known_topics().get(self._topic)) is not None:
+            self._order.add(topic.topic_id, number, offsets[0])
         return [each._replace(partition=number, offset=offset) for each, offset in zip(records, offsets, strict=True)]
 
     def consume(self, count: int | None) -> list[Record]:
@@ -128,7 +136,7 @@ class Exchange(TimedCall):
                     raise self._timeout(f"{progress()}{reading.obstacle()}")
                 pause(self._clock, _BACKOFF_MS)
                 self._retried(reading.catch_up, progress)
-        return reading.records()
+        return reading.records(self._order)
 
     def _partition(self, key: bytes | None, partition: int | None) -> int:
         count = partition_count(self._client, self._clock, self._topic, self._left_ms())
@@ -180,10 +188,16 @@ class _Reading:
     def found(self) -> int:
         return sum(map(len, self._records.values()))
 
-    def records(self) -> list[Record]:
-        """Each partition keeps its order; timestamps decide between partitions."""
+    def records(self, order: ProduceOrder) -> list[Record]:
+        """Each partition keeps its order. Between partitions, timestamps decide, and then the order of the calls."""
+        assert self._metadata is not None
+        topic_id = self._metadata.topic_id
+
+        def place(record: Record) -> tuple[int, int]:
+            return record.timestamp, order.rank(topic_id, record.partition, record.offset)
+
         partitions = [self._records[each] for each in sorted(self._records)]
-        return list(itertools.islice(heapq.merge(*partitions, key=lambda each: each.timestamp), self._limit))
+        return list(itertools.islice(heapq.merge(*partitions, key=place), self._limit))
 
     def catch_up(self) -> None:
         """Read up to the last stable offsets. A recreated topic is read from its start."""

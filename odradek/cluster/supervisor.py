@@ -24,6 +24,7 @@ from odradek.dev.children.template.fork import Fork
 from odradek.dev.children.template.owner import TEMPLATE
 from odradek.dev.unmocked import from_json, random_hex, to_json
 from odradek.errors import ClusterError, unsupported_platform
+from odradek.network.client.spare_connections import SpareConnections
 
 _HOST = "127.0.0.1"
 _TOKEN = "ODRADEK_CONTROL_TOKEN"
@@ -60,6 +61,8 @@ class Connection:
             raise ClusterError(f"the cluster's supervisor does not respond: {error}") from error
         self._unsent = bytearray()
         self._received = bytearray()
+        self.to_brokers = SpareConnections()
+        """Kept between calls, since a closed connection occupies its port for minutes. They end with this one."""
 
     def ask(self, do: str, **arguments: Any) -> Any:
         """One request and its answer. Raises ClusterError with what went wrong.
@@ -105,6 +108,7 @@ class Connection:
 
     def close(self) -> None:
         """Let go of the cluster."""
+        self.to_brokers.close()
         with contextlib.suppress(OSError):
             self._socket.close()
 

@@ -126,6 +126,17 @@ def test_retention_leaves_a_held_segment_for_later(cluster):
     assert values(cluster, "sized")[-1] == b"last"
 
 
+def test_successive_records_keep_their_order_and_their_connection(cluster, monkeypatch):
+    cluster.create_topic("ticks", 3)
+    cluster.produce("ticks", "0")
+    exact, connect, opened = time.time_ns, socket.socket.connect, []
+    monkeypatch.setattr(time, "time_ns", lambda: exact() // 10**9 * 10**9 + 10**9)  # Wine is too slow for 15.6 ms
+    monkeypatch.setattr(socket.socket, "connect", lambda sock, to: (opened.append(to), connect(sock, to)))
+    for number in range(1, 10):
+        cluster.produce("ticks", str(number), partition=-number % 3)
+    assert (values(cluster, "ticks"), opened) == ([b"%d" % number for number in range(10)], [])
+
+
 def test_old_records_expire(cluster):
     cluster.create_topic("visits", config={"retention.ms": 3_600_000})
     cluster.produce("visits", "old", timestamp=datetime.now() - timedelta(hours=2))
