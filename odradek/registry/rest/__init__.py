@@ -1,2 +1,1 @@
-"""The registry's HTTP side: its routes, its requests, and the forwarding of writes to the instance that is the writer.
-"""
+"""The registry's HTTP side: its routes, its requests, and the forwarding of writes to the writing instance."""
