@@ -17,8 +17,9 @@ COPY pyproject.toml /src/
 ARG EXTRAS=""
 RUN /opt/odradek/bin/python /wheelhouse/install.py libraries security,oauth,regex,zookeeper-sasl "${EXTRAS}"
 COPY . /src
+# rich needs its dependencies only to highlight code and to render Markdown, which no command does.
 RUN /opt/odradek/bin/python /wheelhouse/install.py odradek \
-    && /opt/odradek/bin/python -m pip uninstall --yes --quiet pip setuptools
+    && /opt/odradek/bin/python -m pip uninstall --yes --quiet pip setuptools pygments markdown-it-py mdurl
 # In a clone on Windows, the scripts may have CRLF line ends and any mode.
 RUN install -D -m 755 -t /opt/odradek/docker /src/docker/entrypoint.py /src/docker/healthcheck.* \
     && sed -i 's/\r$//' /opt/odradek/docker/*
@@ -29,13 +30,13 @@ RUN cd /opt/odradek/lib/python3*/site-packages && python=/opt/odradek/bin/python
         && cc -O2 -shared -fPIC -I"$include" odradek/log/records/scan/walk.c -o odradek/log/records/scan/walk.abi3.so \
         && $python -c 'import odradek.log.records.scan.walk'; \
     fi
-# 20 MB of symbols that only a debugger needs. A build without an index keeps them if the base image has no strip.
+# 23 MB of symbols that only a debugger needs. A build without an index keeps them if the base image has no strip.
 RUN cd /opt/odradek/lib/python3*/site-packages \
-    && if command -v strip >/dev/null; then find zstandard lz4 msgpack cryptography re2 -name '*.so' -exec strip --strip-unneeded {} +; fi \
-    && /opt/odradek/bin/python -c 'import zstandard, lz4.block, lz4.frame, msgpack, cryptography.x509, re2'
-# 18 MB that a broker never loads.
+    && if command -v strip >/dev/null; then find zstandard lz4 msgpack cryptography re2 yaml -name '*.so' -exec strip --strip-unneeded {} +; fi \
+    && /opt/odradek/bin/python -c 'import zstandard, lz4.block, lz4.frame, msgpack, cryptography.x509, re2, yaml, rich.progress'
+# 16 MB that a broker never loads.
 RUN cd /opt/odradek/lib/python3*/site-packages && rm -rf kazoo/tests zstandard/_cffi.* \
-    && find odradek/spark_jobs odradek/pytest_plugin odradek/platform/windows odradek/testing pygments markdown_it \
+    && find odradek/spark_jobs odradek/pytest_plugin odradek/platform/windows odradek/testing filelock cffi pycparser \
         -name __pycache__ -prune -exec rm -rf {} +
 
 # The Compose cluster runs this stage: it names its volumes, and `down` would leave anonymous ones behind.
