@@ -18,6 +18,7 @@ from typing import Final
 from odradek.network.inputs.small_file import read_small
 from odradek.network.inputs.text_files import PEM, TextError, decode
 from odradek.network.tls.certificates import CertificateError, elements
+from odradek.platform import needs_extra
 
 logger = logging.getLogger("network.tls.stores")
 
@@ -190,10 +191,7 @@ def _pkcs12(data: bytes, password: str | None) -> tuple[bytes | None, list[bytes
     try:
         from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, pkcs12
     except ImportError:
-        raise JksError(
-            "a PKCS12 key store needs cryptography; install the `security` extra: pip install '.[security]' in a "
-            "clone of Odradek"
-        ) from None
+        raise JksError(needs_extra("a PKCS12 key store", "security")) from None
     store = pkcs12.load_pkcs12(data, None if password is None else password.encode())
     others = [each.certificate.public_bytes(Encoding.DER) for each in store.additional_certs]
     if store.key is None:

@@ -1,8 +1,8 @@
 """The last lines of the page: the process, its garbage collector and its interpreter, under prometheus-client's names.
 
-The library's own collector of the process lists every open file to count them: 33 ms of CPU with the 15,000 of 5,000
-partitions. Here the kernel is asked for their number. Imported when first asked for: a broker that nobody scrapes does
-without the library.
+The library's own collector of the process lists every open file to count them: 14 ms of CPU with the 15,000 of 5,000
+partitions. Here the kernel is asked for their number, which takes 0.1 ms. Imported when first asked for: a broker that
+nobody scrapes does without the library.
 """
 
 from __future__ import annotations
