@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 
 from odradek.broker.config.honoured import unknown_keys
 from odradek.broker.config.kafka_config import KafkaConfig
@@ -12,10 +13,14 @@ from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.server.exit_codes import WRONG_CONFIGURATION, exit_code
 from odradek.broker.server.start_failures import config_explained
 from odradek.log.directory.processes import PROCESSES
+from odradek.log.files.meta_properties import META_PROPERTIES
 from odradek.network.inputs.directories import check_setting
 
 _OF_PROCESS = re.compile(rf"/(?:{PROCESSES}/|process-)\d+$")
 """What `--processes` appends to a configured directory."""
+_FREE_TEXTS = ("broker.rack", "super.users", "zookeeper.connect")
+"""Keys in whose values quotes or a comment would go unnoticed. Passwords stay as written."""
+_QUOTES_OR_COMMENT = re.compile(r"""^["'\u201c]|\s#""")
 
 
 def parse_overrides(overrides: Sequence[str]) -> dict[str, str]:
@@ -48,6 +53,18 @@ def require_log_dirs(config: KafkaConfig) -> None:
             check_setting(name, _OF_PROCESS.sub("", path))
     except ValueError as error:
         raise ConfigError(str(error)) from None
+
+
+def refuse_stray_text(config: KafkaConfig) -> None:
+    """Raises `ConfigError` at a broker's first start if quotes or a comment would become part of a name."""
+    for key in _FREE_TEXTS:
+        if _QUOTES_OR_COMMENT.search(config.originals.get(key, "")) and not any(
+            Path(_OF_PROCESS.sub("", each), META_PROPERTIES).exists() for each in config.log_dirs
+        ):
+            raise ConfigError(
+                f"{key} has quotes or a comment, which would be part of its value; remove the quotes, and move a "
+                "comment to its own line"
+            )
 
 
 def warn_of_unknown(overrides: Sequence[str], config: KafkaConfig) -> None:

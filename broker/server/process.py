@@ -17,7 +17,13 @@ from odradek.broker.cluster.registration import StoppedAtStartError
 from odradek.broker.config.kafka_config import KafkaConfig, read_properties
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.server.broker_server import BrokerServer
-from odradek.broker.server.command_line import parse_overrides, refuse, require_log_dirs, warn_of_unknown
+from odradek.broker.server.command_line import (
+    parse_overrides,
+    refuse,
+    refuse_stray_text,
+    require_log_dirs,
+    warn_of_unknown,
+)
 from odradek.broker.server.exit_codes import check_exit_codes, exit_code
 from odradek.broker.server.start_failures import explain
 from odradek.broker.server.stop_signals import catch_stop_signals
@@ -63,6 +69,7 @@ def run_server(
         properties = read_properties(config_file, parse_overrides(overrides)) if content is None else dict(content)
         config = KafkaConfig(properties)
         require_log_dirs(config)
+        refuse_stray_text(config)
         grow_descriptor_table()
         stop_logging = start_logging(config, config_file, log_level)
     except (ConfigError, ValueError, OSError) as error:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from odradek.network.client.jaas_file import DEFAULT_MECHANISM, JAAS_CONFIG, login_of_file
-from odradek.network.client.mechanisms import CLIENT_HANDLER, client_mechanism
+from odradek.network.client.mechanisms import CLIENT_HANDLER, SERVED, client_mechanism
 from odradek.network.oauth.keys import KEYS as OAUTH_KEYS
 from odradek.network.sasl.jaas import JaasError, parse_single
 from odradek.network.sasl.kerberos import SERVICE_NAME
@@ -92,8 +92,11 @@ def _login(properties: Mapping[str, str], clock: Clock) -> SocketWrapper:
     mechanism = properties.get("sasl.mechanism", DEFAULT_MECHANISM)
     text = properties.get(JAAS_CONFIG)
     where = JAAS_CONFIG
+    options: Mapping[str, str]
     try:
-        if text is not None:
+        if text is None and mechanism not in SERVED:  # the missing login is only a consequence
+            where, options = "sasl.mechanism", {}
+        elif text is not None:
             options = parse_single(text).options
         else:
             where, options = login_of_file(mechanism, os.environ)

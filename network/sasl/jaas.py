@@ -138,6 +138,8 @@ class _Tokens:
         return self._tokens.popleft()
 
     def name(self, missing: str) -> str:
+        if self.peek() == "#":
+            raise JaasError(f"{missing}; a comment starts with //, not with #")
         if self.peek() not in ("word", "string"):
             raise JaasError(missing)
         return self.next().text

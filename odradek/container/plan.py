@@ -86,8 +86,11 @@ def read_file(source: str, path: str | Path, syntax: Syntax | None = None) -> st
 
 
 def read_secret(source: str, path: str | Path) -> str:
-    """Like `read_file`, without the final line breaks."""
-    return read_file(source, path).rstrip("\n")
+    """Like `read_file`, without the final line break and the blank lines after it."""
+    lines = read_file(source, path).split("\n")
+    while len(lines) > 1 and not lines[-1].strip():
+        lines.pop()
+    return "\n".join(lines)
 
 
 def items(text: str) -> list[str]:

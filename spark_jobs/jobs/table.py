@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from odradek.client.admin.topics import BROKER_DEFAULT
+from odradek.network.inputs.directories import checked_option
 from odradek.network.inputs.text_files import read_text
 from odradek.platform import needs_extra
 from odradek.spark_jobs.driver.batches import reported_errors, with_defaults
@@ -214,7 +215,7 @@ def _values(
 
 
 @click.command("table")
-@click.argument("path")
+@click.argument("path", callback=checked_option)
 @topic_options
 @click.option("--format", "kind", type=click.Choice([DELTA, ICEBERG]), required=True, help="Table format.")
 @click.option(

@@ -21,7 +21,7 @@ from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.librdkafka_keys import overlay, parse_client_file, with_java_keys
 from odradek.network.client.security import client_security
 from odradek.network.config_providers import is_provider_key, resolve
-from odradek.network.inputs.text_files import read_text
+from odradek.network.inputs.text_files import PROPERTIES, read_text
 from odradek.network.socket_wrappers import SocketWrapper
 from odradek.timer.clock import SystemClock
 
@@ -44,7 +44,7 @@ def parse_settings(items: Iterable[str]) -> dict[str, str]:
 def read_settings(file: Path, source: str) -> dict[str, str]:
     """The settings of a client file, with placeholders resolved. Raises CommandError."""
     try:
-        found = resolve(parse_client_file(read_text(file), parse_properties), parse_properties)
+        found = resolve(parse_client_file(read_text(file, PROPERTIES), parse_properties), parse_properties)
     except (OSError, ValueError) as error:
         raise CommandError(f"{source}: {error}", exit_code=2) from None
     # Where a file has both names of a key, Java's wins.

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from odradek.client.errors import CommandError
 from odradek.network.inputs.limits import load_json
-from odradek.network.inputs.text_files import read_stream, read_text
+from odradek.network.inputs.text_files import SLASHES, read_stream, read_text
 from odradek.schemas.neighbours import used_files
 from odradek.schemas.registry.admin import LATEST, Json, RegistryAdmin, content_of
 from odradek.schemas.registry.client import AVRO, JSON, PROTOBUF
@@ -33,7 +33,7 @@ _AVRO_COMMENT = re.compile(r"(?:^|\s)/[/*]")
 def read_schema(file: str, kind: str | None) -> Json:
     """The fields that register the schema in a file, or in standard input for `-`. Raises CommandError."""
     try:
-        text = read_stream(sys.stdin.buffer) if file == "-" else read_text(file)
+        text = read_stream(sys.stdin.buffer, SLASHES) if file == "-" else read_text(file, SLASHES)
         if not text.strip():
             raise ValueError("it is empty")
         if saved := _saved_response(text):

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys.definition import ConfigError
-from odradek.broker.server.command_line import require_log_dirs
+from odradek.broker.server.command_line import refuse_stray_text, require_log_dirs
 from odradek.cli.servers import dev, zookeeper
 from odradek.processes.count import supervised_config
 
@@ -76,3 +76,15 @@ def test_the_server_creates_nothing(tmp_path):
 def test_an_option_whose_tilde_the_shell_has_left(command):
     done = CliRunner().invoke(command, ["--data-dir=~/data", "--port=-1"])
     assert "--data-dir: the path ~/data starts with ~" in done.output
+
+
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [("broker.rack", '"east"'), ("super.users", "User:ann # admin"), ("zookeeper.connect", "127.0.0.1:1/kafka # own")],
+)
+def test_a_new_broker_takes_no_name_with_quotes_or_a_comment(key, value):
+    config = KafkaConfig({"zookeeper.connect": "127.0.0.1:1", "log.dirs": ".", key: value})
+    with pytest.raises(ConfigError, match=f"{key} has quotes or a comment"):
+        refuse_stray_text(config)
+    Path("meta.properties").touch()
+    refuse_stray_text(config)

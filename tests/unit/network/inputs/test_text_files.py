@@ -11,13 +11,17 @@ import pytest
 from odradek.broker.config.kafka_config import KafkaConfig, read_properties
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.monitoring.http.login import Login
+from odradek.cli.connection.client_settings import read_settings
 from odradek.cli.records.produce_input import LineReader, TextFormat
 from odradek.cli.replicas.reassignment_files import read_reassignment, read_topics
 from odradek.cli.terminal import config_texts
 from odradek.client.errors import CommandError
 from odradek.container.configuration import mounted
+from odradek.container.plan import read_secret
 from odradek.log.files.properties_text import parse_properties
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.librdkafka_keys import with_java_keys
+from odradek.network.client.security import client_security
 from odradek.network.config_providers import resolve
 from odradek.network.inputs import text_files
 from odradek.network.inputs.text_files import DOTENV, PEM, PROPERTIES, SLASHES, TOML, XML, TextError, decode, read_text
@@ -94,6 +98,7 @@ READERS = {
     "server": (lambda file: read_properties(file)["key"], "# {}\nkey={}"),
     "configs": (lambda file: config_texts.properties(file)["key"], "# {}\nkey={}"),
     "container": (lambda file: mounted.read_properties("the file", file)["key"], "# {}\nkey={}"),
+    "client": (lambda file: read_settings(file, str(file))["key"], "# {}\nkey={}"),
     "provider": (_provided, "# {}\nkey={}"),
     "jaas": (_jaas, '// {}\nA {{ M required key="{}"; }};'),
 }
@@ -127,6 +132,11 @@ def test_the_password_of_the_http_port(tmp_path, encoding):
     file.write_text("päß", "latin-1")
     with pytest.raises(ConfigError, match="line 1 is not valid UTF-8"):
         Login(str(file))
+
+
+def test_a_secret_keeps_its_spaces_but_no_blank_line(tmp_path):
+    (file := tmp_path / "password").write_text(" päß \n  \n\n", "utf-8")
+    assert read_secret("the file", file) == " päß "
 
 
 def test_concatenated_files_lose_each_mark():
@@ -200,3 +210,15 @@ def test_a_backslash_in_a_librdkafka_file_is_no_escape(tmp_path):
     file.write_text("sasl.mechanisms=PLAIN\nsasl.password=a\\n\\\nsasl.username=ann\n")
     module = parse_single(security_options(file)["kafka.sasl.jaas.config"])
     assert module.options == {"username": "ann", "password": "a\\n\\"}
+
+
+def test_a_misspelled_mechanism_in_a_librdkafka_file_is_named():
+    given = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanisms": '"PLAIN"', "sasl.username": "ann"}
+    with pytest.raises(ValueError, match='unsupported SASL mechanism "PLAIN"'):
+        client_security(with_java_keys(given), None)
+
+
+def test_a_hash_comment_in_a_jaas_file_is_named(tmp_path):
+    (file := tmp_path / "jaas.conf").write_text('# logins\nA { M required key="x"; };')
+    with pytest.raises(ValueError, match="a comment starts with //"):
+        _jaas(file)
