@@ -24,11 +24,11 @@ from odradek.broker.replication.leader_appender import Guard
 from odradek.broker.replication.partition import Partition
 from odradek.broker.requests.holds.topics import holds_for_news, is_known
 from odradek.broker.requests.produce.admission import Produce
+from odradek.broker.requests.produce.overtaking import idempotent_batch
 from odradek.broker.requests.produce.routes import Route, Routes
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.partition.leader_appends import is_stored
 from odradek.log.records.append_types import refused
-from odradek.log.records.batch import HEADER_SIZE, MAGIC_OFFSET, RecordBatch
 from odradek.log.records.traits import REFUSED
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
@@ -154,10 +154,8 @@ def _writer_of(produce: Produce) -> Hashable:
     """
     if produce.acks == 0:
         return None
-    records = next(records for topic in produce.topics for records in topic.sent.values())
-    if len(records) >= HEADER_SIZE and records[MAGIC_OFFSET] == 2 and (number := RecordBatch(records).producer_id) >= 0:
-        return number
-    return produce.request.connection.id
+    batch = idempotent_batch(next(records for topic in produce.topics for records in topic.sent.values()))
+    return produce.request.connection.id if batch is None else batch.producer_id
 
 
 def _may_come(broker: BrokerContext, produce: Produce, topic: str | bytes) -> bool:

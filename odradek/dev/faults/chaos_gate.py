@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
+from odradek.broker.requests.produce.overtaking import idempotent_batch
 from odradek.dev.faults import kinds
 from odradek.dev.faults.chaos import ChaosFile
 from odradek.dev.faults.rules import Rule
 from odradek.dev.faults.streams import OF_MEMBERS, Streams
-from odradek.log.records.batch import HEADER_SIZE, MAGIC_OFFSET, RecordBatch
 from odradek.network.protocol.api import ApiKey
 from odradek.network.server.requests.request import Request
 
@@ -74,6 +74,5 @@ def _for_sender(kind: kinds.Kind, family: kinds.Family, message: Any) -> kinds.K
 
 def _sequences(produce: Any) -> list[int]:
     """The first sequence number for each partition; none unless the producer is idempotent."""
-    sent = [each.records or b"" for topic in produce.topic_data for each in topic.partition_data]
-    batches = [RecordBatch(each) for each in sent if len(each) >= HEADER_SIZE and each[MAGIC_OFFSET] >= 2]
-    return [each.base_sequence for each in batches if each.has_producer_id]
+    batches = (idempotent_batch(each.records) for topic in produce.topic_data for each in topic.partition_data)
+    return [each.base_sequence for each in batches if each is not None]

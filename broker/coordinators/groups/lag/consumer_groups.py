@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from itertools import count
 from typing import NamedTuple
 
 from odradek.broker.coordinators.groups.classic.group import ClassicGroup
@@ -21,6 +22,12 @@ MAX_GROUP_ID = 1_000
 
 HighWatermarks = Callable[[Iterable[TopicPartition]], Mapping[TopicPartition, int]]
 """Leaves out the partitions that it cannot get an answer for."""
+
+
+def sliced(pause: Callable[[], None]) -> Callable[[], None]:
+    """A function to call after each group or offset. It pauses once in `SLICE` calls."""
+    calls = count(1)
+    return lambda: None if next(calls) % SLICE else pause()
 
 
 class PartitionLag(NamedTuple):
@@ -79,10 +86,9 @@ class LagMeasurement:
         self._stale_test = stale_test
         self._groups = groups
         self._high_watermarks = high_watermarks
-        self._pause = pause
+        self._tick = sliced(pause)
         self._limit = limit
         self._partition_limit = limit if partitions else 0
-        self._work = 0
 
     def take(self) -> LagSample:
         """Blocks while leaders are asked. Offsets are read first, so a commit in between cannot hide any lag."""
@@ -153,8 +159,3 @@ class LagMeasurement:
                 total.partitions.append(PartitionLag(partition.partition, offset, lag))
             self._tick()
         return unavailable
-
-    def _tick(self) -> None:
-        self._work += 1
-        if self._work % SLICE == 0:
-            self._pause()

@@ -14,6 +14,7 @@ from odradek.broker.coordinators.groups.lag.consumer_groups import (
     LagSample,
     PartitionLag,
     TopicLag,
+    sliced,
 )
 from odradek.broker.coordinators.groups.share.group import ShareGroup
 from odradek.broker.coordinators.share.persister import UNINITIALIZED, Persister, ShareKey, StateSummary
@@ -91,10 +92,9 @@ class ShareLagMeasurement:
         self._topic_ids = topic_ids
         self._read_summaries = read_summaries
         self._high_watermarks = high_watermarks
-        self._pause = pause
+        self._tick = sliced(pause)
         self._limit = limit
         self._partition_limit = limit if partitions else 0
-        self._work = 0
 
     def take(self, groups: Iterable[Group]) -> LagSample | None:
         """None without share groups. Blocks while share coordinators and then leaders are asked."""
@@ -149,8 +149,3 @@ class ShareLagMeasurement:
                 found.append(PartitionLag(key.partition, summary.start_offset, lag))
             self._tick()
         return found
-
-    def _tick(self) -> None:
-        self._work += 1
-        if self._work % SLICE == 0:
-            self._pause()
