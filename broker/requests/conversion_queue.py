@@ -23,6 +23,7 @@ from odradek.log.records.append_types import UpConverted
 from odradek.log.records.batch import Buffer
 from odradek.log.records.old_formats import iter_entries
 from odradek.platform.helper_process import HelperError
+from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock
 from odradek.timer.worker import Worker, Workers
 
@@ -33,7 +34,7 @@ MAX_WAITING = 100
 SMALL_BYTES = 4096
 """So much without compression is converted by the worker: a few records take less than the way to the process."""
 IDLE_MS = 180_000
-BACKOFF_MS, MAX_BACKOFF_MS = 1_000, 60_000
+BACKOFF_MS = Backoff(1_000, 60_000)
 STOP_MS = 5_000
 
 T = TypeVar("T")
@@ -75,7 +76,7 @@ class ConversionQueue:
         self._process = ConversionProcess(max_files)  # the worker's; others ask for its pid and interrupt it
         # Of the worker's thread from here on.
         self._used_ms = 0.0
-        self._backoff_ms = 0.0
+        self._backoff_ms = 0
         self._not_before_ms = 0.0
         # Of all threads again.
         self._worker = Worker(name, self.step, clock, interrupt=self._process.interrupt, workers=workers)
@@ -151,12 +152,12 @@ class ConversionQueue:
                     raise
                 self._died(error)
             else:
-                self._backoff_ms = 0.0
+                self._backoff_ms = 0
                 return converted
         return otherwise()
 
     def _died(self, error: HelperError) -> None:
         if not self._backoff_ms:
             logger.warning("%s; converting in the broker process until a new conversion process is available", error)
-        self._backoff_ms = min(2 * self._backoff_ms or BACKOFF_MS, MAX_BACKOFF_MS)
+        self._backoff_ms = BACKOFF_MS.following(self._backoff_ms)
         self._not_before_ms = self._clock.monotonic_ms() + self._backoff_ms

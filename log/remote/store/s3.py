@@ -28,6 +28,7 @@ from odradek.log.remote.store.interface import (
 )
 from odradek.log.remote.store.probe import Unsupported
 from odradek.platform import needs_extra
+from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock, pause
 from odradek.timer.news import News
 
@@ -297,7 +298,7 @@ class S3Store:
                     continue
                 if not failure.is_busy or self._clock.monotonic_ms() >= deadline_ms:
                     raise
-            backoff_ms = min(2 * backoff_ms, _MAX_BACKOFF_MS)
+            backoff_ms = Backoff(_BACKOFF_MS, _MAX_BACKOFF_MS).following(backoff_ms)
             pause(self._clock, backoff_ms)
 
     def _current_client(self, max_age_ms: int) -> Any:

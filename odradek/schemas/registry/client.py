@@ -24,6 +24,7 @@ from odradek.schemas.errors import RegistryError, UnknownSchemaError, Unsupporte
 from odradek.schemas.identity import MAX_REGISTRY_ID, Guid
 from odradek.schemas.registry.patience import Patience
 from odradek.schemas.registry.subjects import context_of, qualified
+from odradek.timer.backoff import Backoff
 from odradek.timer.clock import SystemClock, pause
 
 AVRO, PROTOBUF, JSON = "AVRO", "PROTOBUF", "JSON"
@@ -34,7 +35,7 @@ MAX_FOLDER_FILES = 10_000
 MAX_REFERENCES = 200
 _SUFFIXES = {".avsc": AVRO, ".proto": PROTOBUF, ".json": JSON}
 _SUBJECTS = "subjects.json"
-_BACKOFF_MS = 200
+_BACKOFF_MS = Backoff(200, 1_600)
 _TRIES = 4
 # The registry's error codes for an unknown subject, version and schema. A 404 without one says nothing about a schema.
 _NOT_FOUND = (40401, 40402, 40403)
@@ -184,7 +185,7 @@ class HttpRegistry:
             is_untrusted = all(isinstance(each, ssl.SSLCertVerificationError) for each in failures)
             if attempt + 1 >= _TRIES and (is_untrusted or clock.monotonic_ms() >= deadline):
                 break
-            pause(clock, _BACKOFF_MS << min(attempt, _TRIES - 1))
+            pause(clock, _BACKOFF_MS.after(attempt + 1))
             self.patience.before_retry()
         raise RegistryError(f"the request for {path} to {name} failed: {failures[-1]}")
 

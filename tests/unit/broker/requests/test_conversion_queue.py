@@ -116,7 +116,7 @@ def test_the_worker_converts_until_another_process_works(
             assert stepped.converted(_range(tmp_path, LARGE)) == expected
             assert queue.pid is None
     assert [record.message.partition(" with")[0] for record in caplog.records] == ["the conversion process exited"]
-    stepped.clock.advance(BACKOFF_MS)
+    stepped.clock.advance(BACKOFF_MS.first)
     assert stepped.converted(_range(tmp_path, LARGE)) == expected
     assert queue.pid not in (None, first)
 
@@ -136,7 +136,7 @@ def test_one_that_cannot_start_is_tried_ever_more_seldom(
     expected = _expected(tmp_path, LARGE)
     for _ in range(20):
         assert stepped.converted(_range(tmp_path, LARGE)) == expected
-        stepped.clock.advance(BACKOFF_MS)
+        stepped.clock.advance(BACKOFF_MS.first)
     assert tried == [0, 1000, 3000, 7000, 15000]
     assert len(caplog.records) == 1
 

@@ -20,8 +20,11 @@ from odradek.schemas.errors import RegistryError, UnknownSchemaError
 from odradek.schemas.identity import Guid
 from odradek.schemas.registry import client as registry_module
 from odradek.schemas.registry.client import AVRO, PROTOBUF, HttpRegistry, Schema, open_registry
+from odradek.spark_jobs.schemas import outages
 from odradek.spark_jobs.schemas.outages import open_for_query
 from odradek.spark_jobs.workers import contact
+from odradek.timer.backoff import Backoff
+from odradek.timer.clock import SystemClock
 from tests.support.certificates import Authority
 
 HOUR_MS = 3_600_000
@@ -73,7 +76,7 @@ def server(answers: Answers, monkeypatch: pytest.MonkeyPatch) -> Iterator[Thread
         def log_message(self, format: str, *args: Any) -> None:
             pass
 
-    monkeypatch.setattr(registry_module, "_BACKOFF_MS", 1)
+    monkeypatch.setattr(registry_module, "_BACKOFF_MS", Backoff(1, 8))
     registry_module.known_schemas.cache_clear()  # a port may be used again
     monkeypatch.setattr(contact, "_reached", set())
     made = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
@@ -298,6 +301,7 @@ def test_an_outage_never_makes_a_schema_unknown(answers, server, status, failure
 
 def test_the_wait_for_a_registry_is_reported_and_ends(answers, server, monkeypatch, caplog):
     monkeypatch.setattr(long_waits, "FIRST_MS", 0)
+    monkeypatch.setattr(outages, "_waits", long_waits.LongWaits(SystemClock(), outages.logger.warning))
     client = in_a_new_worker(answers, server, outage_timeout_ms=200)
     answers.failures = -1
     with pytest.raises(RegistryError, match="failed: HTTP Error 500") as raised:
