@@ -97,7 +97,6 @@ nav:
       - Embedded ZooKeeper: operations/zookeeper.md
       - Tiered storage: operations/tiered-storage.md
       - Using every core: operations/processes.md
-      - Upgrading from 0.7.0 or earlier: operations/upgrading-old-releases.md
       - Runbooks:
           - Overview: operations/README.md
           - Rolling restart: operations/rolling-restart.md

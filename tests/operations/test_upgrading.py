@@ -38,12 +38,12 @@ def test_upgrading(tmp_path):
                 host.shell(f"mount --bind /srv/current {CLONE}")
 
         with cluster.in_use():
-            cluster.follow(page_text("upgrading.md"), {"Check it out": check_out})
+            cluster.follow(page_text("upgrading.md", "Upgrading"), {"Check it out": check_out})
             assert [host.shell(KEPT) for host in hosts] == before
             for host in hosts:
                 assert host.shell("odradek --version") != version
                 host.shell('cd $FILES; for unit in *.service; do cmp "$unit" "/etc/systemd/system/$unit" || exit; done')
-            cluster.follow(page_text("failed-machine.md"))
+            cluster.follow(page_text("upgrading.md", "Shortening"))
             for host in hosts:
                 assert last_values(host, "/etc/zookeeper/zoo.cfg") == last_values(host, "$FILES/zoo.cfg") != {}
                 assert last_values(host, "/etc/odradek/$ID.properties") == last_values(host, "$FILES/server.properties")

@@ -5,6 +5,7 @@ import re
 from packaging.version import Version
 
 from odradek.network.version import VERSION
+from tests.operations.pages import page_text
 from tests.site.test_site import DOCS, PAGES
 from tests.support.paths import ROOT
 from tests.support.releases import RELEASES
@@ -38,7 +39,7 @@ def test_only_the_table_names_a_release_by_its_commit():
 
 
 def test_an_upgrade_installs_only_while_the_broker_is_stopped():
-    steps = re.findall(r"systemctl \w+ odradek|pip install --upgrade", TABLE.read_text())
+    steps = re.findall(r"systemctl \w+ odradek|pip install --upgrade", page_text("upgrading.md", "Upgrading"))
     assert steps == ["systemctl stop odradek", "pip install --upgrade", "systemctl start odradek"]
 
 
