@@ -61,6 +61,7 @@ def test_an_offset_outside_the_log_moves_to_its_end(cluster: Cluster, topic: str
     ("text", "code", "message"),
     [
         ("", 2, "no offsets found"),
+        ("untouched,{t},0,1\n,{t},1,1\n", 2, "line 2 has no group"),
         ("{t},0\n", 2, "line 1 is not TOPIC,PARTITION,OFFSET"),
         ("{t},0,1\n\ng,{t},1,1\n", 2, "line 3 has 4 columns, but the first row has 3"),
         ("{t},0,1\n{t},1,-1\n", 2, "line 2: the offset '-1' is not"),

@@ -123,7 +123,7 @@ class _BadRow(Exception):
 def _parse(text: str, warn: Callable[[str], None]) -> dict[str | None, Offsets]:
     found: dict[str | None, Offsets] = {}
     columns: list[str] = []
-    for line, row in _rows(text):
+    for line, row, source in _rows(text):
         if not columns:
             if len(row) not in (3, 4):
                 raise _BadRow(f"line {line} is not {_FORMS}")
@@ -137,6 +137,8 @@ def _parse(text: str, warn: Callable[[str], None]) -> dict[str | None, Offsets]:
         fields = dict(zip(columns, row, strict=True))
         if not fields["topic"]:
             raise _BadRow(f"line {line} has no topic")
+        if fields.get("group") == "" and '""' not in source:  # as `to_csv` writes the group with the empty name
+            raise _BadRow(f"line {line} has no group; fill in the group of every row")
         partition = TopicPartition(_name(fields["topic"]), _number(fields, "partition", line))
         offset = _number(fields, "offset", line)
         group = _name(fields["group"]) if "group" in fields else None
@@ -152,8 +154,8 @@ def _parse(text: str, warn: Callable[[str], None]) -> dict[str | None, Offsets]:
     return found
 
 
-def _rows(text: str) -> Iterator[tuple[int, list[str]]]:
-    """The rows that are not empty, with their line numbers. Spreadsheets may separate by semicolons or tabs."""
+def _rows(text: str) -> Iterator[tuple[int, list[str], str]]:
+    """The rows that are not empty, with line numbers and text. Spreadsheets may separate by semicolons or tabs."""
     delimiter, line = "", 1
     for found in _ROW.finditer(text):
         piece = found[0]
@@ -163,7 +165,7 @@ def _rows(text: str) -> Iterator[tuple[int, list[str]]]:
             delimiter = delimiter or next(
                 (each for each in ",;\t" if re.sub(_QUOTED, "x", piece).count(each) >= 2), ","
             )
-            yield from ((line, row) for row in _split(piece, delimiter, line) if any(row))
+            yield from ((line, row, piece) for row in _split(piece, delimiter, line) if any(row))
         line += piece.count("\n")
 
 
