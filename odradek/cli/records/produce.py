@@ -195,7 +195,9 @@ class _JsonLayout(NamedTuple):
 def _json_layout(input_format: str, encoder: Encoder | None) -> _JsonLayout | None:
     if input_format != "lines":
         return _JsonLayout("is not valid JSON", splits_arrays=True, tries_lines=input_format == "json")
-    return encoder and _JsonLayout("has a value that is not valid JSON", splits_arrays=not encoder.describes_arrays)
+    if encoder is None:
+        return None
+    return _JsonLayout("has a value that is not valid JSON", splits_arrays=not encoder.describes_arrays)
 
 
 def _key(argument: str | None, encode: Encode | None) -> bytes | None:

@@ -189,7 +189,9 @@ def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Enco
         raise BadLine('has an "undecoded" that is not true or false')
     if is_undecoded:
         encode_key = encode_value = None
-    timestamp, headers = _timestamp(record.get("timestamp")), record.get("headers") or []
+    timestamp, headers = record.get("timestamp"), record.get("headers") or []
+    if timestamp is not None:
+        _timestamp(timestamp)
     if not isinstance(headers, list) or not all(_is_header(header) for header in headers):
         raise BadLine('has headers that are not a list of {"key": TEXT, "value": ...}')
     pairs = tuple((header["key"], _data(header.get("value"), "header value")) for header in headers)

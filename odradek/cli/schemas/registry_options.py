@@ -92,7 +92,7 @@ def chosen_registry(needed_by: str, *, has_brokers: bool = True) -> Registry:
     if place is None:
         from odradek.cli.schemas.dev_registry import dev_registry
 
-        merged = settings and overlay(settings.of_file, settings.given)
+        merged = None if settings is None else overlay(settings.of_file, settings.given)
         found = dev_registry(servers, merged, user) if servers else None
         if found is None:
             text = f"{needed_by} needs --schema-registry or {REGISTRY_VARIABLE}, or a dev cluster with a registry"
@@ -125,7 +125,7 @@ def _default_cluster(*, is_needed: bool) -> tuple[str | None, ClientSettings | N
     file = said or (Path(named) if named else None)
     read = functools.cache(_read)  # a pipe can be read only once
     if not is_needed or (said and read(said).get(URL)):
-        return None, file and read(file)
+        return None, read(file) if file else None
     try:
         found = find(None)
     except CommandError as error:
@@ -134,9 +134,9 @@ def _default_cluster(*, is_needed: bool) -> tuple[str | None, ClientSettings | N
         if len(running_clusters()) > 1 and not (file and read(file).get(URL)):
             text = "several dev clusters are running: pass a URL from `odradek dev status` as --schema-registry"
             raise CommandError(text, exit_code=2) from error
-        return None, file and read(file)
+        return None, read(file) if file else None
     file = said or (found.command_config if found.profile or not named else file)
-    return found.servers, file and read(file)
+    return found.servers, read(file) if file else None
 
 
 def _read(file: Path) -> ClientSettings:
