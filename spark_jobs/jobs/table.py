@@ -29,6 +29,7 @@ from odradek.spark_jobs.jobs.registry_options import (
     dev_registry,
     login_of,
     login_options,
+    of_client_file,
 )
 from odradek.spark_jobs.jobs.sizing import fit_batches, open_for_topics
 from odradek.spark_jobs.jobs.target_topics import ensure_topics
@@ -188,7 +189,11 @@ def _values(
     """The decoding that the options ask for. Raises click.UsageError."""
     # As in `odradek consume`, the variable alone turns nothing on: it would change the columns of a table of bytes.
     login = login_of(**client)
-    if decode and registry is None and not (registry := os.environ.get(REGISTRY_VARIABLE)):
+    if decode and registry is None:
+        registry = os.environ.get(REGISTRY_VARIABLE) or None
+    if decode or registry:
+        registry, login = of_client_file(registry, login)
+    if decode and registry is None:
         registry, login = dev_registry(kafka or {}, login)
         if registry is None:
             raise click.UsageError(f"--decode needs --schema-registry or {REGISTRY_VARIABLE}, or a dev cluster")
@@ -200,6 +205,7 @@ def _values(
         raise click.UsageError("--message and the --registry-* options need --schema-registry")
     try:
         from odradek.schemas.errors import RegistryError, UnsupportedSchemaError
+        from odradek.schemas.neighbours import json_references
         from odradek.spark_jobs.schemas.outages import open_for_query
         from odradek.spark_jobs.tables.columns.decoding import JsonValues, RawValues, RegistryValues
     except ImportError as error:
@@ -208,7 +214,10 @@ def _values(
     try:
         if registry is not None:
             return RegistryValues(open_for_query(registry, **login), message, json_integers == "decimal")
-        return RawValues() if json_schema is None else JsonValues(read_text(json_schema), json_integers == "decimal")
+        if json_schema is None:
+            return RawValues()
+        text = read_text(json_schema)
+        return JsonValues(text, json_integers == "decimal", json_references(json_schema, text))
     except (OSError, ValueError, RegistryError, UnsupportedSchemaError) as error:
         option = "--schema-registry" if json_schema is None else f"--json-schema {json_schema}"
         raise click.UsageError(f"{option}: {error}") from None
@@ -237,7 +246,9 @@ def _values(
     help="Decode values with this schema registry, or this directory of schemas.",
 )
 @click.option(
-    "--decode", is_flag=True, help=f"Decode values with the registry in {REGISTRY_VARIABLE}, or a dev cluster's."
+    "--decode",
+    is_flag=True,
+    help=f"Decode values with the registry in {REGISTRY_VARIABLE} or the client file, or a dev cluster's.",
 )
 @login_options
 @context_option
