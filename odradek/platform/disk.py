@@ -86,14 +86,14 @@ def path_of(file: Any) -> str:
     """The absolute path of a path or descriptor, without asking its disk. Empty if the system does not tell."""
     if not isinstance(file, int):
         return os.path.abspath(os.fsdecode(file))
-    if sys.platform == "win32":
-        return fs.PATHS.get(file, "")
-    try:
-        if (get_path := getattr(fcntl, "F_GETPATH", None)) is not None:
-            return os.fsdecode(fcntl.fcntl(file, get_path, bytes(_PATH_BYTES)).partition(b"\0")[0])
-        return os.readlink(f"/proc/self/fd/{file}")
-    except OSError:
-        return ""
+    if sys.platform != "win32":
+        try:
+            if (get_path := getattr(fcntl, "F_GETPATH", None)) is not None:
+                return os.fsdecode(fcntl.fcntl(file, get_path, bytes(_PATH_BYTES)).partition(b"\0")[0])
+            return os.readlink(f"/proc/self/fd/{file}")
+        except OSError:
+            return ""
+    return fs.PATHS.get(file, "")
 
 
 def full_sync(fd: int) -> None:

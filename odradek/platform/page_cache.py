@@ -83,7 +83,7 @@ def _are_resident(fd: int, start: int, size: int) -> bool:
         _libc.syscall(_CACHESTAT, fd, _RANGE.pack(start, size), counts, 0)
     if counts[0] == pages:
         return True
-    if not has_mincore:
+    if sys.platform == "win32" or not has_mincore:
         return not has_cachestat  # where it has no answer for a file, the records are checked again
     if (address := _libc.mmap(0, size, mmap.PROT_READ, mmap.MAP_SHARED, fd, start)) == _MAP_FAILED:
         return True

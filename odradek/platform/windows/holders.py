@@ -32,7 +32,7 @@ T = TypeVar("T")
 SHARE_ALL = win32file.FILE_SHARE_READ | win32file.FILE_SHARE_WRITE | win32file.FILE_SHARE_DELETE
 _CONFLICTS = (winerror.ERROR_SHARING_VIOLATION, winerror.ERROR_LOCK_VIOLATION, winerror.ERROR_USER_MAPPED_FILE)
 _OF_A_HOLDER = (*_CONFLICTS, winerror.ERROR_DIR_NOT_EMPTY, winerror.ERROR_DELETE_PENDING)
-_DENIED = winerror.ERROR_ACCESS_DENIED
+_DENIED: int = winerror.ERROR_ACCESS_DENIED
 """An open target, an open file in a folder and a deleted file that is still open cause it, but so do permissions."""
 _BRIEF_DOUBT_MS, _LONG_DOUBT_MS = 2_000, 120_000
 _DISCARD_MS = 10_000
