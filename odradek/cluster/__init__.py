@@ -24,7 +24,6 @@ from odradek.cluster.supervisor import Connection, SupervisorProcess
 from odradek.cluster.values import Record, SchemaRegistry, config_of
 from odradek.cluster.waiting import awaitable, suggesting
 from odradek.errors import ClusterConfigWarning, ClusterError, InvalidFaultError
-from odradek.network.inputs.directories import check_argument
 
 if TYPE_CHECKING:
     from odradek.cluster.groups import GroupWatch
@@ -94,6 +93,8 @@ class Cluster:
         settings = {**(_ON_TEMPORARY_DATA if data_dir is None else {}), **(config or {})}
         self._arguments += [f"--override={key}={_text(value)}" for key, value in settings.items()]
         if data_dir is not None:
+            from odradek.network.inputs.directories import check_argument
+
             check_argument("data_dir", data_dir)
             self._arguments.append(f"--data-dir={os.path.abspath(data_dir)}")
         if security != _PROTOCOLS[0]:
