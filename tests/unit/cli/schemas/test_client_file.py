@@ -85,3 +85,13 @@ def test_mistakes(file, line, message):
     with pytest.raises(CommandError, match=message) as raised:
         with_brokers()
     assert "secret" not in str(raised.value)
+
+
+def test_a_spark_job_uses_it_too():
+    from odradek.spark_jobs.driver.session import cluster_options
+    from odradek.spark_jobs.jobs import registry_options as of_jobs
+
+    job = click.command("j")(cluster_options(of_jobs.registry_options(lambda registry, kafka: facts(registry))))
+    words = ["-b", "127.0.0.1:3", "--command-config", "client"]
+    assert job.main(words, standalone_mode=False) == (OWN, "me", "se:cret")
+    assert job.main([*words, "--schema-registry", OTHER], standalone_mode=False) == (OTHER, None, None)
