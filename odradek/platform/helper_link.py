@@ -11,13 +11,14 @@ import socket
 import struct
 from contextlib import suppress
 from dataclasses import fields
+from functools import cache
 from typing import Any, NamedTuple
 
 from odradek.timer.clock import SystemClock
 
 _HEAD = struct.Struct(">IId")
 """The lengths of the JSON and of the bytes, and the time in milliseconds within which the sender wants a response."""
-_READ_BYTES = 64 << 10
+_READ_BYTES = 4 << 10
 _SLACK_S = 0.02
 """A socket's timeout stays if it is this close to the time left, because setting it gives up the interpreter lock."""
 _CLOCK = SystemClock()
@@ -34,13 +35,19 @@ class Message(NamedTuple):
     fd: int | None = None
 
 
+@cache
+def _arguments(kind: Any) -> list[str]:
+    return [each.name for each in fields(kind) if each.init and not each.name.startswith("_")]
+
+
 def _plain(value: Any) -> Any:
     if isinstance(value, frozenset):
         return list(value)
-    return {each.name: getattr(value, each.name) for each in fields(value) if each.init and each.name[0] != "_"}
+    return {name: getattr(value, name) for name in _arguments(value.__class__)}
 
 
-_to_json = json.JSONEncoder(default=_plain, separators=(",", ":")).encode
+_to_json = json.JSONEncoder(default=_plain, check_circular=False, separators=(",", ":")).encode
+_from_json = json.JSONDecoder().raw_decode
 
 
 class Link:
@@ -76,7 +83,7 @@ class Link:
                 raise ValueError(f"the message is larger than {max_bytes} bytes")
             data_start = _HEAD.size + text_size
             self._fill(frame, data_start + data_size, deadline_ms)
-            value = json.loads(frame[_HEAD.size : data_start].decode())
+            value, _ = _from_json(frame[_HEAD.size : data_start].decode())
         except BaseException:
             for fd in fds:
                 socket.close(fd)
