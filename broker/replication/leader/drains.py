@@ -2,8 +2,8 @@
 
 The leader *drains* the partition. Producers' writes wait, and it reports to the controller once the successor has all
 that they wrote earlier, and those writes have their responses. Markers and coordinators' records are still appended.
-The successor, a follower, has writes wait too: if it refused a producer's first batch and accepted the second, the
-first would be lost.
+The successor, a follower, has writes wait too: a producer whose first batch it refused would lose its connection at
+the second (`broker/requests/produce/overtaking.py`).
 
 The controller's request takes no partition's lock and touches no disk. A timer watches the progress.
 """

@@ -3,7 +3,8 @@
 from odradek.broker.replication.leader import drains
 from odradek.broker.replication.replica import events, machine
 from odradek.broker.replication.replica.state import Role
-from odradek.controller.events import drains as _drains
+from odradek.broker.requests.produce import overtaking
+from odradek.controller.events import drains as controller_drains
 from odradek.network.protocol.replica_tags import DrainOutcome
 from tests.simulation.invariants import Invariant
 from tests.simulation.planned.run import run
@@ -18,7 +19,7 @@ mutation = MUTATIONS.add
 
 @mutation(Invariant.PLANNED_CHANGES)
 def no_leader_drains(patch):
-    patch.setattr(_drains.Drains, "_can_drain", lambda *_: False)
+    patch.setattr(controller_drains.Drains, "_can_drain", lambda *_: False)
 
 
 @mutation(Invariant.PLANNED_CHANGES)
@@ -27,7 +28,9 @@ def a_leader_does_not_wait_for_its_successor(patch):
 
 
 @mutation(Invariant.IDEMPOTENCE)
-def a_successor_holds_nothing(patch):
+def a_successor_holds_nothing_and_forgets_its_refusals(patch):
+    """Either guard alone keeps a second batch from overtaking the first."""
+    patch.setattr(overtaking, "idempotent_batch", lambda _: None)
     patch.setitem(machine.TABLE[Role.FOLLOWER], events.Chosen, (Role.FOLLOWER, lambda state, _: state))
 
 
