@@ -142,6 +142,22 @@ def _print(found: Mapping[str, list[Value]]) -> None:
         click.echo("No configs are set.")
 
 
+@command.command("explain")
+@click.argument("patterns", nargs=-1, required=True, metavar="KEY...")
+def explain(patterns: tuple[str, ...]) -> None:
+    """Show what a broker, topic, group or client metrics config means, with its type, default and update mode.
+
+    KEY may be a pattern such as 'log.retention.*'. No cluster is needed: `configs describe` shows the current values.
+    """
+    from odradek.broker.config.reference_page import explanations  # the other commands need no descriptions
+
+    found = {pattern: list(explanations(pattern)) for pattern in patterns}
+    for pattern, texts in found.items():
+        if not texts:
+            raise CommandError(f"no config matches {pattern!r}; a pattern such as '*retention*' searches the keys", 2)
+    click.echo("\n\n".join(text for texts in found.values() for text in texts))
+
+
 @command.command("set")
 @click.argument("pairs", nargs=-1, metavar="[KEY=VALUE]...", shell_complete=_complete_assignment)
 @entity_options

@@ -18,7 +18,7 @@ class Taken(Enum):
 
 class Option(NamedTuple):
     """A row of the table. ``where`` holds R for batch reads, S for streams and W for writes. ``connector`` and ``ours``
-    are the defaults, and ``why`` is the description, or the reason for ignoring or refusing the option."""
+    are the defaults, and ``why`` is the description, or as a clause the reason why the option has no effect."""
 
     name: str
     where: str

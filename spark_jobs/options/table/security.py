@@ -149,7 +149,7 @@ SECURITY = [
         "kafka.ssl.protocol",
         "RSW",
         "unused",
-        "Has no effect. Select TLS versions with `kafka.ssl.enabled.protocols`.",
+        "`kafka.ssl.enabled.protocols` selects the TLS versions",
         connector="TLSv1.3",
     ),
 ]

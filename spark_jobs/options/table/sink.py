@@ -2,16 +2,16 @@
 
 from odradek.spark_jobs.options.table.rows import differs, needless, ours, same
 
-_PASSED_BY_SPARK = [
-    ("path", "when you call `save(path)` or `load(path)`"),
-    ("paths", "when you call `load([path, ...])`"),
-    ("queryName", "when you call `queryName(name)`"),
-    ("__partition_columns", "when you call `partitionBy`"),
-    ("__clustering_columns", "when you call `clusterBy`"),
-    ("__v1_save_as_table_overwrite", "when you call `saveAsTable`"),
-    ("asyncProgressTrackingCheckpointIntervalMs", "along with the query's other options"),
-    ("_asyncProgressTrackingOverrideSinkSupportCheck", "along with the query's other options"),
-]
+_PASSED_BY_SPARK = (
+    "path",  # save(path) or load(path)
+    "paths",  # load([path, ...])
+    "queryName",  # queryName(name)
+    "__partition_columns",  # partitionBy
+    "__clustering_columns",  # clusterBy
+    "__v1_save_as_table_overwrite",  # saveAsTable
+    "asyncProgressTrackingCheckpointIntervalMs",
+    "_asyncProgressTrackingOverrideSinkSupportCheck",
+)
 
 SINK = [
     same(
@@ -70,17 +70,9 @@ SINK = [
         "asyncProgressTrackingEnabled",
         "RSW",
         "false",
-        "Has no effect on the source. Spark refuses `true` for a query with a Python sink, such as Odradek's.",
+        "the source does not use it, and Spark refuses `true` for a query with a Python sink, such as Odradek's",
     ),
-    *[
-        needless(
-            name,
-            "RSW",
-            "unused",
-            f"Has no effect on the source or sink. It is accepted because Spark passes it {when}.",
-        )
-        for name, when in _PASSED_BY_SPARK
-    ],
+    *[needless(name, "RSW", "unused", "Spark itself passes them to every format") for name in _PASSED_BY_SPARK],
     differs(
         "kafka.acks",
         "W",
@@ -110,7 +102,7 @@ SINK = [
         "kafka.linger.ms",
         "W",
         "none",
-        "Has no effect, because batches are built from rows that are already in memory, without waiting for more.",
+        "batches are built from rows that are already in memory, without waiting for more",
         connector="0",
     ),
     same(
@@ -130,7 +122,7 @@ SINK = [
         "kafka.max.in.flight.requests.per.connection",
         "W",
         "1",
-        "Has no effect, because a task always sends one request at a time to each broker.",
+        "a task always sends one request at a time to each broker",
         connector="5",
     ),
     same(

@@ -2,6 +2,8 @@
 
 from odradek.spark_jobs.options.table.rows import differs, needless, ours, same
 
+_NO_GROUP = "reads do not join a consumer group; to commit offsets to one, set `odradek.group.id`"
+
 SOURCE = [
     same(
         "kafka.bootstrap.servers",
@@ -147,15 +149,14 @@ SOURCE = [
         "groupIdPrefix",
         "RS",
         "no group",
-        "Has no effect, because reads do not join a consumer group and so generate no group ID.",
+        _NO_GROUP,
         connector="spark-kafka-source",
     ),
     needless(
         "kafka.group.id",
         "RS",
         "no group",
-        "Has no effect, because reads do not join a consumer group. To commit offsets to a group, set "
-        "`odradek.group.id`.",
+        _NO_GROUP,
         connector="generated",
     ),
     ours(

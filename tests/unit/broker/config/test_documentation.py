@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,7 @@ from odradek.broker.config.honoured import NOT_HONOURED
 from odradek.broker.config.keys.broker import BROKER_KEYS
 from odradek.broker.config.keys.client_metrics import CLIENT_METRICS_KEYS
 from odradek.broker.config.keys.topic import TOPIC_KEYS
+from tests.support.commands import run
 
 PARTS = (cluster, coordinators, network, security, storage)
 
@@ -60,4 +62,36 @@ def test_the_page_is_what_the_tables_say() -> None:
     )
     assert written == reference_page.page(), "run `make generate`"
     for name in (*BROKER_KEYS, *TOPIC_KEYS, *ALL_GROUP_KEYS, *CLIENT_METRICS_KEYS):
-        assert f"| `{name}` |" in written
+        assert f"`{name}`" in written
+
+
+TEXTS = (documentation.BROKER, documentation.TOPIC, documentation.GROUP, documentation.CLIENT_METRICS)
+
+
+def test_the_page_describes_our_keys_and_those_that_differ() -> None:
+    page = reference_page.page()
+    differs = re.compile(r"Kafka's default|Unless it is set|Python|odradek\.|^odradek")
+    for texts in TEXTS:
+        for name, text in texts.items():
+            if "Not honoured" not in text and differs.search(f"{name} {text}"):
+                assert text in page, name
+    assert {name for texts in TEXTS for name in texts} >= reference_page.DIFFERENT
+
+
+def test_explain_has_every_description() -> None:
+    shown = "".join(run("configs", "explain", "*").out.split())
+    assert [name for texts in TEXTS for name, text in texts.items() if "".join(text.split()) not in shown] == []
+
+
+def test_explain_shows_a_key_of_each_resource_that_has_it() -> None:
+    broker, topic = run("configs", "explain", "min.insync.replicas").out.split("\n\n")
+    assert broker.startswith("min.insync.replicas (broker config)\n")
+    assert broker.endswith("  Type: int\n  Default: 1\n  Update mode: per broker or cluster-wide")
+    assert topic.startswith("min.insync.replicas (topic config)\n")
+    assert topic.endswith("  Broker key: min.insync.replicas\n")
+
+
+def test_explain_refuses_an_unknown_key() -> None:
+    done = run("configs", "explain", "retention.ms", "retention")
+    assert (done.code, done.out) == (2, "")
+    assert "no config matches 'retention'" in done.err
