@@ -91,6 +91,7 @@ def wheels():
     needed = (
         project["build-system"]["requires"] + project["project"]["dependencies"] + extras["regex"] + extras["spark"]
     )
+    needed.append("zlib-ng")  # for the release that `test_upgrading.py` installs first
 
     def build(folder):
         pip = [sys.executable, "-m", "pip", "--python", shutil.which("python3.11", path=os.defpath) or "python3.11"]
