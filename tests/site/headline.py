@@ -1,14 +1,12 @@
 """The README's performance table is derived from the tables of the performance page, so the two cannot disagree."""
 
 import re
-from functools import partial
 
 from tests.support.paths import ROOT
 
 README = ROOT / "README.md"
 PAGE = ROOT / "docs" / "performance" / "README.md"
 _KAFKA = "Kafka 3.9.1"
-_TRANSACTIONAL = ("Java", "librdkafka")
 _DEFAULT_CLIENTS = ("Java", "librdkafka", "kafka-python", "aiokafka")
 
 
@@ -22,21 +20,25 @@ def table(page, heading):
 
 
 def _number(cell):
-    return float(re.sub("[>,]", "", cell))
+    return float(re.sub("[>,]|MB", "", cell))
 
 
-def _transaction(workers, page):
-    """Our faster and our slower client, beside the fastest pair of a client and a Kafka."""
-    rows = table(page, "Transactions")
+def _median_and_worst(page, heading, column):
+    rows = table(page, heading)
+    return [
+        next(row[column].split()[0] for name, row in rows.items() if word in name.lower())
+        for word in ("median", "worst")
+    ]
 
-    def medians(*sides):
-        cells = [(rows[f"{client}: {workers}"][side], client, side) for client in _TRANSACTIONAL for side in sides]
-        return sorted(((cell.split(" / ")[0], *names) for cell, *names in cells), key=lambda each: _number(each[0]))
 
-    faster, slower = (f"{median} ms ({client})" for median, client, _ in medians("Odradek"))
-    median, client, kafka = medians(_KAFKA, "Kafka 4.4.0")[0]
-    theirs = f"{median} ms ({client}, {kafka.split()[1]})"
-    return f"Median time of a transaction of six records and an offset, {workers}", faster, slower, theirs
+def _throughput(page):
+    name = "Median throughput without syncs, relative to Kafka"
+    return name, *_median_and_worst(page, "Results: matrix", "Odradek"), "1"
+
+
+def _durable_writes(page):
+    name = "Median throughput of durable writes on one broker, relative to Kafka with `flush.messages=1`"
+    return name, *_median_and_worst(page, "Synced writes on one machine", "Ratio"), "1"
 
 
 def _latency(page):
@@ -64,14 +66,17 @@ def _failed_machine(page):
 
 
 def _memory(page):
-    memory = table(page, "Results: matrix")["Memory under load"]
-    return "Peak memory of a broker under load; Kafka has a 1 GB heap", memory["Odradek"], "", memory["Kafka"]
+    rows = table(page, "Kafka with a smaller heap")
+    ours = rows.pop("Odradek")
+    as_fast = (row for row in rows.values() if _number(row["Median rate"]) >= _number(ours["Median rate"]))
+    theirs = min((row["Memory under load"] for row in as_fast), key=_number)
+    name = "Memory of a broker under load, beside the smallest measured Kafka that is as fast"
+    return name, ours["Memory under load"], "", theirs
 
 
 def headline(page):
-    transactions = (partial(_transaction, workers) for workers in ("1 worker", "8 workers"))
-    rows = (row(page) for row in (*transactions, _latency, _fresh_cluster, _failed_machine, _memory))
-    head = "| | Odradek | Its worst case | Kafka |\n|---|--:|--:|--:|\n"
+    rows = (row(page) for row in (_throughput, _durable_writes, _memory, _latency, _failed_machine, _fresh_cluster))
+    head = f"| | Odradek | Its worst case | {_KAFKA} |\n|---|--:|--:|--:|\n"
     return head + "".join(f"| {' | '.join(row)} |\n" for row in rows)
 
 

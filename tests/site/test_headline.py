@@ -19,15 +19,24 @@ def test_the_latency_is_javas_beside_our_slowest_client():
     assert "| 30 ms (Java) | 40 ms (b) | 50 ms (Java) |" in headline(latency + PUBLISHED)
 
 
-def test_a_transaction_stands_beside_the_faster_kafka():
-    transactions = (
-        "# Transactions\n| Client | Odradek | Kafka 3.9.1 | Kafka 4.4.0 |\n|---|\n"
-        "| librdkafka: 1 worker | 9.0 / 99 | 105 / 1 | 104 / 1 |\n| Java: 1 worker | 12 / 20 | 234 / 1 | 30 / 99 |\n"
-        "| librdkafka: 8 workers | 70 / 1 | 60 / 1 | 110 / 1 |\n| Java: 8 workers | 50 / 1 | 200 / 1 | 80 / 1 |\n"
+def test_each_throughput_stands_beside_its_worst_case():
+    rates = (
+        "# Results: matrix\n| | Odradek | Odradek without C |\n|---|\n| Rate, median of 9 | 0.7 | 0.6 |\n"
+        "| Rate, worst workload | 0.3 (commits) | 0.2 |\n"
+        "# Synced writes on one machine\n| | Ratio |\n|---|\n| Median of 5 | 1.2 |\n| Best | 4 |\n| Worst: a | 0.4 |\n"
     )
-    found = headline(transactions + PUBLISHED)
-    assert "1 worker | 9.0 ms (librdkafka) | 12 ms (Java) | 30 ms (Java, 4.4.0) |" in found
-    assert "8 workers | 50 ms (Java) | 70 ms (librdkafka) | 60 ms (librdkafka, 3.9.1) |" in found
+    throughput, durable = headline(rates + PUBLISHED).splitlines()[2:4]
+    assert throughput.endswith("| 0.7 | 0.3 | 1 |")
+    assert durable.endswith("| 1.2 | 0.4 | 1 |")
+
+
+def test_memory_stands_beside_the_smallest_kafka_that_is_as_fast():
+    heaps = (
+        "# Kafka with a smaller heap\n| Broker | Median rate | Memory under load |\n|---|\n"
+        "| Kafka, large | 1.00 | 1,016 MB |\n| Kafka, medium | 0.80 | 400 MB |\n| Kafka, small | 0.79 | 200 MB |\n"
+        "| Odradek | 0.80 | 70 MB |\n"
+    )
+    assert "| 70 MB |  | 400 MB |" in headline(heaps + PUBLISHED)
 
 
 def test_a_failed_machine_costs_the_wait_of_the_slowest_default_client():

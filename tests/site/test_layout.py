@@ -20,6 +20,12 @@ def test_only_the_index_lies_outside_the_folders():
     assert {page.name for page in DOCS.glob("*.md")} == {"README.md"}
 
 
+def test_the_readme_has_at_most_120_lines_and_begins_with_running_and_testing():
+    lines = (ROOT / "README.md").read_text(encoding="utf-8").splitlines()
+    assert len(lines) <= 120
+    assert [line.split()[:2] for line in lines if line.startswith("    ")][:2] == [["make", "run"], ["make", "test"]]
+
+
 def test_the_readme_names_each_package_and_links_to_the_index():
     readme = (ROOT / "README.md").read_text(encoding="utf-8")
     linked = [each.name for each in (ROOT / "odradek").iterdir() if each.is_symlink()]
