@@ -1,4 +1,4 @@
-"""What the group coordinator costs. `python -m benchmarks.components.groups [--quick] [--json] [--plot]`
+"""What the group coordinator costs. `python -m benchmarks.components.groups [--quick] [--json]`
 
 - µs of an offset commit by the number of groups (10 to 10,000), through the coordinator into a real log: must stay flat
 - memory of the coordinator with 10,000 groups of one member and ten offsets each (`--quick`: 2,000)
@@ -6,8 +6,6 @@
 - a rebalance of 100 members and 1,000 partitions: processor time of the coordinator from the first join to the last
 assignment - commits/s and time of such a rebalance by the wall clock, over sockets against a broker process
 (`--broker`; starts a ZooKeeper)
-
-`--plot` puts the table into docs/development/microbenchmarks.md.
 """
 
 from __future__ import annotations
@@ -27,7 +25,6 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.method.async_connection import AsyncConnection
-from benchmarks.method.charts import replace_section
 from odradek.broker.coordinators.coordinator_log import Batch, Write
 from odradek.broker.coordinators.groups.classic.requests import JoinRequest, JoinResult, SyncRequest, SyncResult
 from odradek.broker.coordinators.groups.config import GroupConfig
@@ -64,7 +61,6 @@ from odradek.timer.scheduler import ManualScheduler
 from odradek.timer.timer import SystemTimer
 from tests.support.appends import append_as_leader
 
-DOCS = Path(__file__).resolve().parents[2] / "docs"
 PARTITION = TopicPartition("__consumer_offsets", 0)
 MEMBERS, PARTITIONS = 100, 1_000
 
@@ -410,14 +406,8 @@ def main() -> None:
     parser.add_argument("--quick", action="store_true", help="under a minute")
     parser.add_argument("--broker", action="store_true", help="measure a broker process too")
     parser.add_argument("--json", action="store_true", help="print one JSON object instead of a table")
-    parser.add_argument("--plot", action="store_true", help="write the table into docs/development/microbenchmarks.md")
     arguments = parser.parse_args()
     result = run(arguments.quick, arguments.broker)
-    if arguments.plot:
-        text = "`python -m benchmarks.components.groups --broker --plot` wrote this; costs are medians.\n\n" + table(
-            result
-        )
-        replace_section(DOCS / "development" / "microbenchmarks.md", "Group coordinator", text)
     print(json.dumps(result) if arguments.json else table(result))
 
 

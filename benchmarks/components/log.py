@@ -1,4 +1,4 @@
-"""What the storage engine costs. `python -m benchmarks.components.log [--quick] [--json] [--docs] [--dir DIR]`
+"""What the storage engine costs. `python -m benchmarks.components.log [--quick] [--json] [--dir DIR]`
 
 - append MB/s of 1 MB batches beside plain `write` of the same bytes to a file in the same directory
 - cost of an append of one record, by size of the log and number of segments
@@ -29,7 +29,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from benchmarks.method.charts import replace_section
 from odradek.log.cleaner.threads import CleanerConfig
 from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager
@@ -46,7 +45,6 @@ from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
 
 TP = TopicPartition("bench", 0)
-DOCS = Path(__file__).resolve().parents[2] / "docs"
 NOW = 1_700_000_000_000
 
 
@@ -400,59 +398,10 @@ def show(results: dict[str, Any]) -> None:
                 print(f"  {name:>24}: {value:,.2f}")
 
 
-def document(results: dict[str, Any]) -> str:
-    """The section of docs/development/microbenchmarks.md."""
-    append, one, read = results["append_1_mb"], results["append_one_record"], results["read"]
-    recovery, opening = results["recovery"], results["open"]
-    text = """
-`python -m benchmarks.components.log --docs` writes this. Costs and rates are by the
-processor time of the thread with its system calls; opening and stopping are by the clock.
-
-An append as leader is the validation above, producer state, one `pwrite` and, every 4 KB, two index entries, and
-no fsync. A read is a position: a remembered one at the tail, elsewhere a binary
-search in the index and a walk over the batch headers of at most 4 KB or so. Neither depends on the size of the log or
-the number of segments. A start after a crash checks the CRC of every batch from the recovery point on and rebuilds the
-indexes. What separates an append of 1 MB batches from a plain `write` of hot memory is the CRC (about 50 µs a MB) and
-the look at every record (50 to 80 µs a MB when neighbouring records have the same shape, which is checked by columns;
-0.3 to 0.6 µs a record when every record has another size, and then this is what an append costs). The longest hold of
-the interpreter lock is the longest call of a C function that keeps it, by processor time.
-
-| | |
-|---|---|
-"""
-    rows = {
-        "append, 1 MB batches of 1 KB records, MB/s": append["append_mb_s"],
-        "plain `write` of the same bytes, MB/s": append["plain_write_mb_s"],
-        "ratio (aim 0.8)": append["ratio"],
-        "append of one record, fresh log, µs": one["fresh_log_us"],
-        "append of one record, after 100 MB, µs": one["after_100_mb_us"],
-        "append of one record behind 1,000 segments, µs": one["behind_1000_segments_us"],
-        "append of one record of an idempotent producer, µs": one["idempotent_producer_us"],
-        **{f"read at a random offset, {n} segments, µs": figures["random_us"] for n, figures in read.items()},
-        **{f"read at the tail, {n} segments, µs": figures["tail_us"] for n, figures in read.items()},
-        "recovery, 1 MB batches, MB/s": recovery["1_mb_batches_mb_s"],
-        "recovery, one-record batches of 176 B, MB/s": recovery["one_record_batches_mb_s"],
-        "compaction, batches of 100 records, records/s": results["compaction"]["records_s"],
-        **{
-            f"compaction, longest hold of the interpreter lock, 1 MB batches, {name}": held
-            for name, held in results["cleaner_lock_holds"].items()
-        },
-        f"open {opening['partitions']:,.0f} partitions after a clean stop, s": opening["clean_s"],
-        f"open {opening['partitions']:,.0f} partitions after a crash, s": opening["unclean_s"],
-        f"clean stop of {opening['partitions']:,.0f} partitions, s": opening["stop_s"],
-    }
-    return text + "\n".join(f"| {name} | {_number(value)} |" for name, value in rows.items())
-
-
-def _number(value: float) -> str:
-    return f"{value:,.0f}" if value >= 100 else f"{value:,.2f}" if value < 10 else f"{value:,.1f}"
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
     parser.add_argument("--quick", action="store_true", help="less than a minute")
     parser.add_argument("--json", action="store_true", help="one JSON object on stdout")
-    parser.add_argument("--docs", action="store_true", help="write the section of docs/development/microbenchmarks.md")
     parser.add_argument("--dir", type=Path, help="where the files go")
     options = parser.parse_args()
     directory = Path(tempfile.mkdtemp(prefix="bench-log-", dir=options.dir))
@@ -460,8 +409,6 @@ def main() -> None:
         results = run(directory, quick=options.quick)
     finally:
         shutil.rmtree(directory, ignore_errors=True)
-    if options.docs:
-        replace_section(DOCS / "development" / "microbenchmarks.md", "Storage engine", document(results))
     if options.json:
         print(json.dumps(results))
     else:

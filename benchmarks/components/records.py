@@ -1,11 +1,10 @@
 """What checking a produced batch costs, and compaction.
 
-    python -m benchmarks.components.records [--quick] [--json] [--docs]
+    python -m benchmarks.components.records [--quick] [--json]
 
 Validation: the leader's whole check of one batch (header, checksum, every record, offsets written in place), beside its
 checksum alone and beside building every record, in the same run. Compaction: records a second through both passes of
-the cleaner, reading and writing files included. Medians; times are CPU time of the thread. `--docs` writes the tables
-into docs/development/microbenchmarks.md.
+the cleaner, reading and writing files included. Medians; times are CPU time of the thread.
 """
 
 import argparse
@@ -15,10 +14,8 @@ import statistics
 import tempfile
 import time
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
-from benchmarks.method.charts import replace_section
 from odradek.log.cleaner.cleanable import cleanable_offsets, log_to_clean
 from odradek.log.cleaner.cleaning_pass import Cleaner
 from odradek.log.config import LogConfig
@@ -37,21 +34,6 @@ from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch
 
 NOW = 1_700_000_000_000
-DOCS = Path(__file__).resolve().parents[2] / "docs"
-
-TEXT = """\
-`python -m benchmarks.components.records --docs` wrote this. A produced batch is checked as Kafka checks it: the header,
-its CRC-32C, and every record (its structure, its key on a compacted topic, its timestamp against the topic's limits and
-the batch's own maximum, its offset delta when the batch is compressed); then base offset and leader epoch are written
-in place. Plain Python needs one to two microseconds a record for that. Records of equal shape, which is what most
-producers send, are checked in runs instead: the columns of their length bytes are compared by strided slices, so a run
-costs some 0.02 microseconds a record and accepts exactly the same bytes. Where sizes differ, only the step from a
-record to the next is made one by one; the fields of all records, headers included, are parsed in lockstep. The last
-column compares with building all records, which the broker never does on this path.
-
-Compaction walks every record twice in Python. Every key occurs ten times in the log that is compacted.
-
-"""
 
 
 def _fixed(count: int, size: int) -> list[Record]:
@@ -197,7 +179,6 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--quick", action="store_true")
     parser.add_argument("--json", action="store_true")
-    parser.add_argument("--docs", action="store_true")
     options = parser.parse_args()
     keep_freed_memory()  # as a broker does: otherwise page faults dominate large compressed batches
     size = 50_000 if options.quick else 300_000
@@ -206,12 +187,6 @@ def main() -> None:
         "compaction": [compaction(size, batch_size) for batch_size in (1, 10, 100)],
     }
     print(json.dumps(result) if options.json else _tables(result))
-    if options.docs:
-        replace_section(
-            DOCS / "development" / "microbenchmarks.md",
-            "Checking produced batches, and compaction",
-            TEXT + _tables(result),
-        )
 
 
 if __name__ == "__main__":

@@ -236,7 +236,7 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that the brokers are stopped
     raise_descriptor_limit(4096)
     result = _run(cells, variants, plan, options)
-    if options.docs and not cores.publish(result.rows, plan, sys.argv[1:]):
+    if options.docs and not cores.publish(result.rows, sys.argv[1:]):
         sys.exit("nothing was published: no cell has figures from a quiet machine and a warm Kafka")
     if options.json:
         print(result.to_json(), flush=True)

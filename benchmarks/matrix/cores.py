@@ -1,7 +1,6 @@
-"""The column for `odradek server --processes auto`: its cells, and its sections of the manual.
+"""The column for `odradek server --processes auto`: its cells, and its section of the manual.
 
-The performance page gets the gain over one process, and the developers' page gets the comparison with Kafka. The
-sections name their own run and hardware, so they can be published apart from those of `benchmarks.suite`.
+The section names its own run and hardware, so it can be published apart from that of `benchmarks.suite`.
 """
 
 from __future__ import annotations
@@ -12,10 +11,9 @@ from pathlib import Path
 
 from benchmarks.matrix.cells import FIXED, Cell
 from benchmarks.matrix.clusters import CORES, ODRADEK
-from benchmarks.matrix.measure import Plan
-from benchmarks.matrix.report import cell_table, peak_mb, rates, summary, summary_table, table_line
+from benchmarks.matrix.report import peak_mb, rates, summary, table_line
 from benchmarks.method.charts import replace_section
-from benchmarks.method.results import Results, Row, legend
+from benchmarks.method.results import Results, Row
 from tests.support.paths import ROOT
 
 HEADING = "One process for each core"
@@ -40,8 +38,8 @@ def _gain_table(rows: Sequence[Row]) -> Iterator[str]:
     yield table_line("Memory under load, with the supervisor", f"{several} (one process: {one})")
 
 
-def publish(rows: Sequence[Row], plan: Plan, arguments: Sequence[str], root: Path = ROOT) -> bool:
-    """Write the sections, unless no cell has valid figures beside a warm Kafka. Returns whether they are written."""
+def publish(rows: Sequence[Row], arguments: Sequence[str], root: Path = ROOT) -> bool:
+    """Write the section, unless no cell has valid figures beside a warm Kafka. Returns whether it is written."""
     measured = {row.name for row in rows if row.ratios.keys() >= {CORES.name, ODRADEK.name}}
     missing = [cell.name for cell in CELLS["all"] if cell.name not in measured]
     spoiled = [row.name for row in rates(rows) if row.has("invalid")]
@@ -53,21 +51,10 @@ def publish(rows: Sequence[Row], plan: Plan, arguments: Sequence[str], root: Pat
         f"Measured with `python -m benchmarks.matrix {shlex.join(arguments)}` on {run.time[:10]}:",
         f"{run.machine.processor}, Python {run.machine.python}. This is a separate run, so compare only within it.",
     ]
-    for_users = [*origin, "", *_gain_table(rows)]
-    cells = "\n".join(cell_table(rows))
-    for_developers = [
-        *origin,
-        f"Figures are medians of {plan.rounds} alternating rounds of {plan.seconds:g} s.",
-        f"All sides have the same partitions and clients. With {CORES.processes} processes, a client splits each",
-        "request by leader, and counts it once, when all parts are acknowledged.",
-        *legend(cells),
+    notes = [
         *([f"Left out because the machine was busy: {'; '.join(spoiled)}."] if spoiled else []),
         *([f"Not measured on every side: {'; '.join(missing)}."] if missing else []),
-        "",
-        *summary_table(rows),
-        "",
-        cells,
     ]
-    replace_section(root / "docs" / "performance" / "README.md", HEADING, "\n".join(for_users))
-    replace_section(root / "docs" / "development" / "microbenchmarks.md", HEADING, "\n".join(for_developers))
+    text = "\n".join([*origin, *notes, "", *_gain_table(rows)])
+    replace_section(root / "docs" / "performance" / "README.md", HEADING, text)
     return True

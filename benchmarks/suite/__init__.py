@@ -8,9 +8,8 @@ left out by default. `--quick` takes about two minutes and only shows that every
 this package with `--json`, and `benchmarks.method.rounds` describes the method. Results are kept as `result-TIME.json`
 in the directory, the page is `index.html` there: first what falls short of Kafka, then what has changed since the last
 stored run (or that of `--against`), then each part. The tables are also written as Markdown to `results.md` (or
-`--markdown`). `--docs` puts a summary into docs/performance/README.md and the rest into
-docs/development/microbenchmarks.md, unless a figure is invalid because the machine was busy. `--stored FILE --again`
-repeats the invalid or failed parts and cells.
+`--markdown`). `--docs` puts a summary into docs/performance/README.md, unless a figure is invalid because the machine
+was busy. `--stored FILE --again` repeats the invalid or failed parts and cells.
 
 Runs are compared by their ratios to Kafka in the same run, because machines and their other work differ between runs.
 A part that fails, or is not done in time, is named on the page, and so is a workload of one; the rest goes on, and the
@@ -35,7 +34,7 @@ from benchmarks.method.machine_load import LoadMeter
 from benchmarks.method.results import Results, Row, invalid_parts
 from benchmarks.method.rounds import log, told
 from benchmarks.suite.bounded import run_bounded
-from benchmarks.suite.markdown import _measured_with, for_developers, for_users, markdown, table
+from benchmarks.suite.markdown import for_users, markdown
 from benchmarks.suite.page import page
 from benchmarks.suite.parts import MATRIX, PARTS, Part
 from tests.support.paths import ROOT
@@ -43,7 +42,6 @@ from tests.support.paths import ROOT
 DIRECTORY = ROOT / "build" / "bench"
 DOCUMENT = ROOT / "docs" / "performance" / "README.md"
 HEADING = "Results"
-_MICROBENCHMARKS = ROOT / "docs" / "development" / "microbenchmarks.md"
 
 
 @dataclass(frozen=True)
@@ -95,12 +93,7 @@ def publish(results: Results, directory: Path, discard_invalid: bool = False) ->
         log(f'    python -m benchmarks.suite --docs --stored {stored} --parts "{",".join(invalid)}"')
         log("`--again` in place of `--parts` repeats only the invalid cells; `--discard-invalid` leaves them out.")
         return False
-    parts = dict(results.parts)
-    if one_request := parts.pop("one request", None):
-        text = "\n".join([_measured_with(results), "", *table(one_request)])
-        replace_section(_MICROBENCHMARKS, "Cost of one request", text)
-    replace_section(DOCUMENT, HEADING, for_users(replace(results, parts=parts)) + note)
-    replace_section(_MICROBENCHMARKS, HEADING, for_developers(replace(results, parts=parts)))
+    replace_section(DOCUMENT, HEADING, for_users(results) + note)
     return True
 
 
@@ -167,7 +160,7 @@ def main() -> None:
     parser.add_argument("--against", type=Path, help="a stored result to compare with (the last one)")
     parser.add_argument("--directory", type=Path, default=DIRECTORY, help="where results and page go")
     parser.add_argument("--markdown", type=Path, help="where the tables go as Markdown (results.md beside the page)")
-    parser.add_argument("--docs", action="store_true", help="put the tables into the manual, too")
+    parser.add_argument("--docs", action="store_true", help="put the summary into the manual, too")
     parser.add_argument("--stored", type=Path, help="a stored result to show, and to put --parts into")
     parser.add_argument("--again", action="store_true", help="repeat what is invalid or failed in --stored")
     parser.add_argument("--discard-invalid", action="store_true", help="let --docs leave out invalid figures")

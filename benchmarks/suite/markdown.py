@@ -1,4 +1,4 @@
-"""What `benchmarks.suite` found, as Markdown: whole, and divided between two pages of the manual."""
+"""What `benchmarks.suite` found, as Markdown: whole, and summarized for the manual."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from benchmarks.method.results import CLIENT, TITLES, Results, Row, legend
 from benchmarks.method.rounds import flagged
 from benchmarks.suite.parts import MATRIX
 
-_FOR_USERS = ("start-up", "1,000 partitions")
+_FOR_USERS = ("start-up",)
 """The parts that the performance page shows, after the summary of the matrix."""
 _Layout = Callable[[Sequence[Row]], Iterator[str]]
 
@@ -30,14 +30,6 @@ def for_users(results: Results) -> str:
     """The summary of the matrix, and the few parts that help to choose a broker."""
     parts = {name: rows for name, rows in results.parts.items() if name in (MATRIX.name, *_FOR_USERS)}
     return _sections(results, parts, report.summary_table)
-
-
-def for_developers(results: Results) -> str:
-    """Each workload of the matrix, and the parts that `for_users` leaves out."""
-    parts = {name: rows for name, rows in results.parts.items() if name not in _FOR_USERS}
-    if MATRIX.name in parts:
-        parts[MATRIX.name] = _cells(parts[MATRIX.name])
-    return _sections(results, parts, report.cell_table)
 
 
 def _cells(rows: Sequence[Row]) -> list[Row]:

@@ -1,7 +1,6 @@
 """The published section of the benchmark with one process for each core."""
 
 from benchmarks.matrix.cores import HEADING, publish
-from benchmarks.matrix.measure import Plan
 from benchmarks.matrix.report import CPU, MEMORY
 from benchmarks.method.results import CLIENT, Row
 from tests.support.platforms import linux_only
@@ -19,16 +18,13 @@ def test_the_summary_counts_only_valid_cells_beside_a_warm_kafka(tmp_path):
     page.parent.mkdir(parents=True)
     page.write_text(f"## Results\n\nold\n\n## {HEADING}\n\n## The workloads\n")
     others = cell("produce-lz4-3x1-c1", 9, "compiling") + cell("produce-lz4-3x2-c1", 9, "invalid")
-    assert not publish(others, Plan(), [], tmp_path)
+    assert not publish(others, [], tmp_path)
     for ratio in (1.1, 1.2):
-        assert publish(others + cell("commit-1-c8", ratio), Plan(), [], tmp_path)
+        assert publish(others + cell("commit-1-c8", ratio), [], tmp_path)
     assert page.read_text().startswith(f"## Results\n\nold\n\n## {HEADING}\n")
     assert "to one process, median of 2 workloads | 2.86 |" in page.read_text()
     assert "| 200 MB (one process: 70 MB) |" in page.read_text()
     assert "| `commit-1-c8` |" not in page.read_text()
-    details = (tmp_path / "docs" / "development" / "microbenchmarks.md").read_text()
-    assert "median of 1 workloads | 1.20 | 0.50 |" in details
-    assert "| 200 MB | 70 MB | 900 MB |" in details
-    assert details.count("| `commit-1-c8` |") == 1
+    details = page.read_text()
     assert "the machine was busy: produce-lz4-3x2-c1." in details
     assert "tail-lz4-10x10-c4-g4x2-idem" in details.partition("Not measured on every side: ")[2]

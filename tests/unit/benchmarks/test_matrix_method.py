@@ -127,7 +127,6 @@ def stored(tmp_path, monkeypatch):
     """Runs the suite on a stored result with one invalid cell, and returns the page."""
     document, path = tmp_path / "performance.md", tmp_path / "stored.json"
     monkeypatch.setattr(suite, "DOCUMENT", document)
-    monkeypatch.setattr(suite, "_MICROBENCHMARKS", tmp_path / "micro.md")
     parts = {"matrix": [*VALID, *INVALID], "start-up": [Row("start to serving", "s", {"odradek": 0.5, "kafka": 3.0})]}
     parts["one request"] = [Row("fetch", "bytecodes", {"odradek": 900})]
     path.write_text(Results("2026-01-01", False, Machine(2, "Linux", "3.11", 0.0), parts, {}).to_json())
@@ -154,7 +153,7 @@ def test_an_invalid_cell_is_measured_again_alone_and_the_page_gets_the_summary(s
     assert "median of 4 workloads | 0.90 |" in document
     assert "worst workload | 0.50 (lz4 batches of 80 records) |" in document
     assert "| start to serving | s | 0.50 | 3.00 |" in document
-    details = (tmp_path / "micro.md").read_text()
+    details = (tmp_path / "results.md").read_text()
     assert f"| `{FIXED[1].name}` | requests/s | 70.0 / 100 | 0.70 | 7,143 / 5,000 | 10 / 10 |" in details
 
 
@@ -167,10 +166,10 @@ def test_the_summary_counts_a_loss_to_a_compiling_kafka_but_no_win():
     assert "worst workload | 0.10" in table(*rows(FIXED[3].name, odradek=[10], kafka=[100]))
 
 
-def test_the_cost_of_one_request_goes_to_the_microbenchmarks(stored, tmp_path):
+def test_the_cost_of_one_request_stays_out_of_the_manual(stored, tmp_path):
     document = stored("--discard-invalid")
     assert "bytecodes" not in document
-    assert "| fetch | bytecodes | 900 | lower |" in (tmp_path / "micro.md").read_text()
+    assert "| fetch | bytecodes | 900 | lower |" in (tmp_path / "results.md").read_text()
 
 
 def test_discarded_cells_are_named(stored):

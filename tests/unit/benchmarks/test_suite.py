@@ -21,7 +21,7 @@ from benchmarks.method.charts import bar_chart, ratio_chart, replace_section
 from benchmarks.method.results import CLIENT, Machine, Results, Row, changes, shortcomings
 from benchmarks.suite import linkedin
 from benchmarks.suite import parts as suite_parts
-from benchmarks.suite.markdown import for_developers, for_users, markdown
+from benchmarks.suite.markdown import for_users, markdown
 from benchmarks.suite.page import page
 from benchmarks.throughput import replicas, scaling
 from odradek.broker.config.honoured import warnings
@@ -211,7 +211,6 @@ def test_docs_take_unsettled_figures_and_refuse_invalid_ones(
 ) -> None:
     document, stored = tmp_path / "performance.md", tmp_path / "stored.json"
     monkeypatch.setattr(suite, "DOCUMENT", document)
-    monkeypatch.setattr(suite, "_MICROBENCHMARKS", details := tmp_path / "details.md")
     monkeypatch.setattr(sys, "argv", ["suite", "--docs", "--stored", str(stored), "--directory", str(tmp_path)])
     stored.write_text(results(GOOD, replace(FAST, flags={"kafka": ["invalid"]})).to_json())
     with pytest.raises(SystemExit, match="1"):
@@ -221,7 +220,7 @@ def test_docs_take_unsettled_figures_and_refuse_invalid_ones(
     stored.write_text(results(replace(FAST, flags={"kafka": ["unsettled"]})).to_json())
     suite.main()
     assert "## Results\n" in document.read_text()
-    assert "100 [unsettled]" in details.read_text()
+    assert "100 [unsettled]" in (tmp_path / "results.md").read_text()
 
 
 def test_both_marks_of_a_figure_are_explained() -> None:
@@ -230,16 +229,16 @@ def test_both_marks_of_a_figure_are_explained() -> None:
     assert "`[compiling]`: " in text
 
 
-def test_each_figure_is_published_for_either_users_or_developers() -> None:
+def test_the_manual_gets_only_the_summary() -> None:
     values = {"odradek": 70.0, "kafka": 140.0}
     rate = Row("commit-1-c8", "requests/s", values, True, ratios={"odradek": 0.5})
     matrix = [rate, *(Row(rate.name, unit, values) for unit in (CPU, CLIENT, MEMORY)), Row("latency", "ms", values)]
     run = replace(results(), parts={"matrix": matrix, "start-up": [SLOW], "connections": [GOOD]})
-    users, developers = for_users(run), for_developers(run)
+    summary, whole = for_users(run), markdown(run)
     for text in ("worst workload | 0.50 (offset commits)", "| latency | ms |", "| start | s |"):
-        assert (text in users, text in developers) == (True, False)
+        assert (text in summary, text in whole) == (True, True)
     for text in ("| `commit-1-c8` | requests/s |", "| memory | MB |"):
-        assert (text in users, text in developers) == (False, True)
+        assert (text in summary, text in whole) == (False, True)
 
 
 @linux_only("the benchmarks need /proc and epoll")
