@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any
-from urllib.parse import unquote, urlsplit
+from urllib.parse import unquote
 
 from odradek.network.client.librdkafka_keys import with_java_keys
 from odradek.network.sasl.jaas import parse_single
@@ -15,6 +16,8 @@ _SOURCE = ("basic.auth.credentials.source", "schema.registry.basic.auth.credenti
 _AUTHORITY = "schema.registry.ssl.ca.location"
 _STORE, _STORE_TYPE = "schema.registry.ssl.truststore.location", "schema.registry.ssl.truststore.type"
 KEYS = frozenset({URL, *_USER_INFO, *_SOURCE, _AUTHORITY, _STORE, _STORE_TYPE})
+_LOGIN_IN_URL = re.compile(r"(?<=://)([^/?#]*)@")
+"""The errors of `urlsplit` would quote a password."""
 
 Login = dict[str, Any]
 """Arguments of `open_registry`."""
@@ -25,15 +28,20 @@ def with_client_file(place: str | None, login: Login, settings: Mapping[str, str
 
     The file's login and authority are only for the URLs that the file has.
     """
-    urls = [urlsplit(each.strip()) for each in settings.get(URL, "").split(",") if each.strip()]
-    own = [each._replace(netloc=each.netloc.rpartition("@")[2]).geturl().rstrip("/") for each in urls]
+    urls = [each.strip() for each in settings.get(URL, "").split(",") if each.strip()]
+    own = [_LOGIN_IN_URL.sub("", each).rstrip("/") for each in urls]
     if not own or (place is not None and any(each.strip().rstrip("/") not in own for each in place.split(","))):
         return place, login
+    if place is None and any("@" in each for each in own):
+        raise ValueError(
+            f"{URL} must be like https://USER:PASSWORD@HOST, with %2F, %3F, %23 and %2C for a slash, question mark, "
+            f"hash and comma in the password; correct it, or give the login as {_USER_INFO[0]}"
+        )
     login = login | {"ca": login.get("ca") or _authority(settings)}
-    in_urls = {each.netloc.rpartition("@")[0] for each in urls}
-    user, password = _login(settings, in_urls)
-    if user is not None and login.get("user") in (None, user):
-        login |= {"user": user, "password": (login.get("user") and login.get("password")) or password}
+    if not (login.get("user") and login.get("password")):
+        user, password = _login(settings, {"".join(_LOGIN_IN_URL.findall(each)) for each in urls})
+        if user is not None and login.get("user") in (None, user):
+            login |= {"user": user, "password": password}
     return place or ",".join(own), login
 
 

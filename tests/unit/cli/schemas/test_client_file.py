@@ -87,6 +87,26 @@ def test_mistakes(file, line, message):
     assert "secret" not in str(raised.value)
 
 
+@pytest.mark.parametrize("login", ["http://me:a/secret", "http://me:a,secret", "http://me:1#secret", "me:secret"])
+def test_a_password_that_breaks_its_url_is_not_shown(file, login):
+    file.write_text(f"schema.registry.url={login}@127.0.0.1:1\n")
+    with pytest.raises(CommandError, match="or give the login as") as raised:
+        with_brokers()
+    assert "secret" not in str(raised.value)
+    assert facts(with_brokers(f"--schema-registry {OTHER}")) == (OTHER, None, None)
+
+
+def test_a_password_in_the_url_may_have_brackets(file):
+    file.write_text("schema.registry.url=http://me:[secret]@127.0.0.1:1\n")
+    assert facts(with_brokers()) == (OWN, "me", "[secret]")
+
+
+def test_a_whole_login_needs_none_of_the_file(file, monkeypatch):
+    file.write_text(f"schema.registry.url={OWN}\nbasic.auth.credentials.source=com.example.Vault\n")
+    monkeypatch.setenv("ODRADEK_REGISTRY_PASSWORD", "yours")
+    assert facts(with_brokers(f"--schema-registry {OWN} --registry-user you")) == (OWN, "you", "yours")
+
+
 def test_a_spark_job_uses_it_too():
     from odradek.spark_jobs.driver.session import cluster_options
     from odradek.spark_jobs.jobs import registry_options as of_jobs
