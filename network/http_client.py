@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import SplitResult, unquote, urljoin, urlsplit
 
 from odradek.network.version import SOFTWARE_NAME, VERSION
+from odradek.platform.sockets import connect
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock
@@ -152,7 +153,7 @@ class _Exchange:
         if re.search(r"[^!-~]", target):
             raise OSError("the URL has a space or another character that must be percent-encoded")
         deadline = self._after(timeouts.connect_ms)
-        sock = socket.create_connection(_address(self._proxy or url), _left(deadline, self._clock))
+        sock = connect(_address(self._proxy or url), _left(deadline, self._clock))
         try:
             if url.scheme == "https":
                 if self._proxy is not None:
