@@ -1,5 +1,5 @@
 """To which offset a follower has to truncate its log: a pure function of both sides' leader epochs (KIP-101, KIP-279,
-KIP-595). `fetcher.py` asks the leader and has it done."""
+KIP-595). `alignment.py` asks the leader and has it done."""
 
 from __future__ import annotations
 
