@@ -31,6 +31,8 @@ PEM = re.compile(r"([^-]++)|-BEGIN[ A-Z0-9]*+-++[^-]*+")
 
 _UNDECODED = re.compile("[\udc80-\udcff]")
 _REMEDY = "save the file as UTF-8"
+# A PEM block or whole lines in single bytes. Within UTF-16, they would decode as other characters and be ignored.
+_APPENDED = re.compile(rb"-----BEGIN |\n\0[^\0]*+(?<=\n)\Z")
 
 # UTF-32 first: its little-endian mark begins with that of UTF-16.
 _MARKS = (
@@ -67,6 +69,8 @@ def decode(data: bytes, syntax: Syntax | None = None, encoding: str = "utf-8") -
     """
     import webencodings
 
+    if data.startswith(codecs.BOM_UTF16_LE) and _APPENDED.search(data):
+        raise TextError("the file begins as UTF-16 and continues in another encoding; save each of its parts as UTF-8")
     text: str
     try:
         text, used = webencodings.decode(data, encoding, "surrogateescape")

@@ -126,7 +126,9 @@ def _without_mark(line: bytes) -> bytes:
     if encoding == "UTF-8":
         return line[len(mark) :]
     if b"\0" in line and "".join(text.split()).isprintable():
-        raise CommandError(f"the input is {encoding} text; convert it to UTF-8, for example with iconv", exit_code=2)
+        raise CommandError(
+            f"the input is {encoding} text; convert it to UTF-8, or add --input json-values if it is JSON", exit_code=2
+        )
     return line
 
 

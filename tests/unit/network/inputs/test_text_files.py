@@ -49,6 +49,20 @@ def test_no_other_encoding_is_guessed(encoding):
         decode(TEXT.encode(encoding), PROPERTIES)
 
 
+@pytest.mark.parametrize("padding", ["", " "])
+@pytest.mark.parametrize(
+    "appended", ["ssl.client.auth=required\r\n", "a=päß\nb=2\n", "-----BEGIN A-----\nAAAA\n-----END A-----"]
+)
+def test_utf8_that_was_appended_to_utf16_is_refused(appended, padding):
+    with pytest.raises(TextError, match="begins as UTF-16 and continues in another encoding"):
+        decode("\ufeffa=1\r\n".encode("utf-16-le") + (padding + appended).encode())
+
+
+@pytest.mark.parametrize("text", ["ਪਾਸਵਰਡ", "a=1\nb=પાસવર્ડ", "a=1\n上海", "a=1\nਪਾਸਵਰਡ\n"])
+def test_utf16_whose_bytes_look_like_line_ends_is_read(text):
+    assert decode(f"\ufeff{text}".encode("utf-16-le")) == text
+
+
 @pytest.mark.parametrize(
     ("syntax", "text"),
     [
@@ -196,7 +210,7 @@ def test_lines_to_produce():
     assert records((INPUTS / "bom-lines.txt").read_bytes()) == [(b"alice", b"three apples"), (b"bob", b"a pear")]
     assert records((INPUTS / "trailing-blank-lines.txt").read_bytes()) == [(b"a", b"1"), (b"b", b"2")]
     assert records(b"a\n\nb\n", None) == [(None, b"a"), (None, b""), (None, b"b")]
-    with pytest.raises(CommandError, match="UTF-16LE"):
+    with pytest.raises(CommandError, match=r"UTF-16LE.*--input json-values"):
         records((INPUTS / "utf16-lines.txt").read_bytes())
 
 
