@@ -377,6 +377,6 @@ class TestOptions:
         code = (
             "import sys\nfrom odradek.spark_jobs.connector.reading import batch, stream\n"
             f"batch.OdradekReader({ {**BASE, 'subscribe': 't'}!r})\n"
-            "print([name for name in sys.modules if '._remote.' in name or 'obstore' in name])"
+            f"print([name for name in sys.modules if {reading.__package__!r} in name or 'obstore' in name])"
         )
         assert subprocess.check_output([sys.executable, "-c", code], text=True, timeout=120) == "[]\n"
