@@ -1,7 +1,7 @@
 """All logs of a broker, in several log directories.
 
 A directory whose disk fails goes offline with its logs and the broker goes on with the others. A log reports I/O
-errors under its own lock, so the report only takes `_failure_lock` (see `broker/server/lock_order.py`).
+errors under its own lock, so the report takes no lock of the manager (see `broker/server/lock_order.py`).
 """
 
 from __future__ import annotations

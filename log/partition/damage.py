@@ -5,8 +5,8 @@
 | List the damage | `damage_of(log)`; `log.damage` is empty for a healthy log, and can be read without a lock |
 | Report what is known to be damaged | `report_damage(log, Damage(...))` |
 | Have the scrub check a segment at once | `suspect(log, offset)`, which does not block |
-| Check a segment now, and record or clear its damage | `_scrubbing.scrub_segment(log, base_offset)` |
-| Check a segment and change nothing | `_scrubbing.inspect_segment(log, base_offset)` |
+| Check a segment now, and record or clear its damage | `integrity.scrubbing.scrub_segment(log, base_offset)` |
+| Check a segment and change nothing | `integrity.scrubbing.inspect_segment(log, base_offset)` |
 | Be told of a change | Append to `log.env.damage_listeners`, which get the partition. Loading announces nothing |
 
 Both checks return a `SegmentCheck`, with the damage and the intact byte ranges. Only records count as

@@ -6,7 +6,6 @@ import logging
 from bisect import bisect_right
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from odradek.log.config import MAX_INT64
 from odradek.log.deletion.cuts import IntactPart
@@ -16,9 +15,7 @@ from odradek.log.integrity.inspection import stored_epoch
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.partition.producer_replay import decisive_batches, load_producers
 from odradek.log.producers.state import ProducerStateManager
-from odradek.log.records.batch import (
-    RecordBatch,
-)
+from odradek.log.records.batch import RecordBatch
 from odradek.log.records.scan.bulk import Scan
 from odradek.log.records.scan.python_bulk import HEADERS
 from odradek.log.segments.batch_scan import intact_in
@@ -26,9 +23,6 @@ from odradek.log.segments.bulk_reads import scan_file
 from odradek.log.segments.collection import LogSegments
 from odradek.log.segments.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
 from odradek.log.segments.time_index import TimestampOffset
-
-if TYPE_CHECKING:
-    pass
 
 logger = logging.getLogger("log.management.recovery")
 

@@ -6,7 +6,6 @@ from unittest import mock
 
 import pytest
 
-from odradek.schemas.registry import admin as _admin
 from odradek.schemas.registry.admin import RefusedError, RegistryAdmin
 from tests.registry.topics import fill
 from tests.site.test_start import run as shell
@@ -92,7 +91,7 @@ def test_list_diff_and_delete(registry, monkeypatch):
     for fields in ((), ("x",), ("x", "y")):
         registry.register(subject, avro("A", *fields))
     registry.register(":.eu:other", avro("A"))
-    monkeypatch.setattr(_admin, "_PAGE", 1)
+    monkeypatch.setattr("odradek.schemas.registry.admin._PAGE", 1)
     assert schemas("list", context).out == f"{subject}\n:.eu:other\n"
     assert schemas("delete", f"{subject}:2").code == 0
     listed = schemas("list", "a/b c", context, "--deleted", "--json").json

@@ -171,7 +171,7 @@ MOMENTS = ("decoded", "lettered", "committing")
 @contextlib.contextmanager
 def _interrupting(moment, other):
     """The moment "committing" is after the job's last look at the table, and "lettering" after that at its letters."""
-    from odradek.spark_jobs.tables.formats import table as formats
+    from odradek.spark_jobs.tables.formats.table import DeltaTable, IcebergTable
     from odradek.spark_jobs.tables.writing import dead_letters, writer
 
     waiting = [other]
@@ -190,9 +190,9 @@ def _interrupting(moment, other):
 
     with contextlib.ExitStack() as stack:
         if moment == "committing":
-            stack.enter_context(at(formats.IcebergTable, "_call"))
-            stack.enter_context(at(formats.DeltaTable, "append"))
-            stack.enter_context(at(formats.DeltaTable, "upsert"))
+            stack.enter_context(at(IcebergTable, "_call"))
+            stack.enter_context(at(DeltaTable, "append"))
+            stack.enter_context(at(DeltaTable, "upsert"))
         else:
             places = {
                 "decoded": (writer, "decode_batch"),

@@ -1,4 +1,4 @@
-// A sarama producer with default settings, which behaves as those of _writer.py do.
+// A sarama producer with default settings, which behaves as those of writer.py do.
 package main
 
 import (

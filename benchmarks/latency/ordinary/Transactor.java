@@ -9,7 +9,7 @@ import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.*;
 
-/** The protocol of _transactor.py. An instance is one worker. */
+/** The protocol of transactor.py. An instance is one worker. */
 public class Transactor {
     public static void main(String[] arguments) throws Exception {
         var input = new BufferedReader(new InputStreamReader(System.in));

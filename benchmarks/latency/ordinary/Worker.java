@@ -10,7 +10,7 @@ import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.*;
 
-/** The protocol of _worker.py. It serves one job after another, so that its code stays compiled. */
+/** The protocol of worker.py. It serves one job after another, so that its code stays compiled. */
 public class Worker {
     static final BufferedReader INPUT = new BufferedReader(new InputStreamReader(System.in));
 

@@ -8,7 +8,7 @@ import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.*;
 
-/** The cases of _clients.py. Each line of input is "CASE SERVERS NAME COUNT THREADS", and gets a line of milliseconds. */
+/** The cases of clients.py. Each line of input is "CASE SERVERS NAME COUNT THREADS", and gets a line of milliseconds. */
 public class Waits {
     static final byte[] VALUE = new byte[100];
     static final TopicPartition INPUT = new TopicPartition("input", 0);

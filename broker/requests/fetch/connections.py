@@ -11,9 +11,9 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.replication.results import FetchPartitionData
-from odradek.broker.requests.fetch import rows as _rows
 from odradek.broker.requests.fetch.readers import ClientReader, Topic, Wanted
 from odradek.broker.requests.fetch.responses import Member
+from odradek.broker.requests.fetch.rows import ROW_VERSION, split, unpack
 from odradek.broker.requests.fetch.wire import FIRST_ENCODED_VERSION, Asked, Frame, encode_empty
 
 if TYPE_CHECKING:
@@ -45,7 +45,7 @@ class ConnectionReader(ClientReader):
 
     def apply(self, asked: Asked) -> None:
         """As in Kafka, a partition that is named twice keeps its first place and its last row."""
-        is_old, order, runs = asked.version < _rows.ROW_VERSION, [], []
+        is_old, order, runs = asked.version < ROW_VERSION, [], []
         for name, topic_id, block in asked.topics:
             if (topic := self.topics.get((name, topic_id))) is None:
                 topic = self.topics[name, topic_id] = Topic(name, topic_id)
@@ -53,7 +53,7 @@ class ConnectionReader(ClientReader):
             if (only := topic.by_row.get(block)) is not None:
                 found: list[Any] = [only]
             else:
-                rows, at = _rows.split(block, is_old), -1
+                rows, at = split(block, is_old), -1
                 found = list(map(topic.by_row.get, rows))
                 for _ in range(found.count(None)):
                     at = found.index(None, at + 1)
@@ -65,7 +65,7 @@ class ConnectionReader(ClientReader):
             places = self._places = dict(zip(places, count()))
             runs = [(each.topic, 1) for each in places]
             for name, topic_id, block in asked.topics:
-                for row in _rows.split(block, is_old):
+                for row in split(block, is_old):
                     self._put_row(self.topics[name, topic_id], row, is_old)
         self._runs = runs
         if len(places) < self.size:
@@ -77,7 +77,7 @@ class ConnectionReader(ClientReader):
                 self.close()
 
     def _put_row(self, topic: Topic, row: bytes, is_old: bool) -> Wanted:
-        ((number, epoch, offset, last_epoch, start, most),) = _rows.unpack(row, is_old)
+        ((number, epoch, offset, last_epoch, start, most),) = unpack(row, is_old)
         wanted = self.put(topic, number, _new(FetchPartitionData, (topic.id, offset, start, most, epoch, last_epoch)))
         topic.by_row.pop(wanted.row, None)
         wanted.row, topic.by_row[row] = row, wanted

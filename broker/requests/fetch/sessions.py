@@ -10,9 +10,9 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.replication.results import FetchPartitionData, LogReadResult
-from odradek.broker.requests.fetch import rows as _rows
 from odradek.broker.requests.fetch.readers import ClientReader, Topic, Wanted
 from odradek.broker.requests.fetch.responses import Member, Settled
+from odradek.broker.requests.fetch.rows import ROW_VERSION, unpack
 from odradek.broker.requests.fetch.wire import Asked
 from odradek.broker.requests.fetch_session_cache import INVALID_SESSION_ID, SessionCache, next_epoch
 from odradek.network.protocol.errors import ErrorCode
@@ -88,12 +88,12 @@ class SessionReader(ClientReader):
 
     def apply(self, asked: Asked, names: Mapping[bytes, str]) -> None:
         """Follow a request. `names` may now have a topic whose id was unknown."""
-        is_old, is_follower = asked.version < _rows.ROW_VERSION, asked.replica_id >= 0
+        is_old, is_follower = asked.version < ROW_VERSION, asked.replica_id >= 0
         for name, topic_id, rows in asked.topics:
             if not rows:
                 continue
             topic = self.topics.get(topic_id if self.uses_topic_ids else name) or self._topic(name, topic_id)
-            for number, epoch, offset, last_epoch, start, most in _rows.unpack(rows, is_old):
+            for number, epoch, offset, last_epoch, start, most in unpack(rows, is_old):
                 if is_follower and (known := topic.wanted.get(number)) and known.data[4] != epoch:
                     known.high_watermark = -1  # a follower discards a response to a request of its former epoch
                 self.put(topic, number, _new(FetchPartitionData, (topic_id, offset, start, most, epoch, last_epoch)))

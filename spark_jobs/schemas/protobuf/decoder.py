@@ -20,8 +20,7 @@ from odradek.schemas.cache import remembered
 from odradek.schemas.errors import RecordError, UnsupportedSchemaError
 from odradek.schemas.framing import FrameError, message_path, path_bytes
 from odradek.schemas.protobuf.meaning import common_fields, is_displaced, is_lossy, misread_symbols, reachable_fields
-from odradek.schemas.protobuf.schema import chosen_message, messages_by_path
-from odradek.schemas.protobuf.schema import compile_schema as _compile
+from odradek.schemas.protobuf.schema import chosen_message, compile_schema, messages_by_path
 from odradek.schemas.protobuf.values import message_to_json
 from odradek.schemas.registry.client import Schema
 from odradek.spark_jobs.schemas.carried import MAX_TYPES
@@ -50,7 +49,7 @@ class ProtobufDecoder:
     """For one message of the reader schema: the one with that full name, or the first of the file."""
 
     def __init__(self, reader: Schema, message: str | None = None) -> None:
-        found = _compile(reader)
+        found = compile_schema(reader)
         message = chosen_message(reader, found, message)
         from google.protobuf import message_factory
 
@@ -107,7 +106,7 @@ class ProtobufDecoder:
     def _writer(self, schema: Schema) -> _Writer:
         from google.protobuf import message_factory
 
-        file = _compile(schema)
+        file = compile_schema(schema)
         paths = messages_by_path(schema, file)
         own = file.pool.FindMessageTypeByName(self._name) if self._name in paths.values() else None
         is_lossy = own is not None and _may_change_values(own, self._class.DESCRIPTOR)

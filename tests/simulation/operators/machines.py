@@ -9,7 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 from random import Random
 
-from odradek.controller.events import portions as _portions
+from odradek.controller.events import portions
 from odradek.controller.zk.ops import Delete
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
@@ -60,7 +60,7 @@ class Machines:
         if len(self.cluster.brokers) > 1:
             self._stories += [self._stop_in_turn, self._cut_off_follower]
             if self.cluster.seed % 3 == 2:
-                self.cluster.patch(_portions, "SIZE", 1)
+                self.cluster.patch(portions, "SIZE", 1)
                 self._stories += [self._crash_between_portions] * 3
 
     def next(self) -> None:
@@ -120,24 +120,24 @@ class Machines:
     def _crash_between_portions(self) -> None:
         """A broker stops or is killed. The controller that handles that is killed after its first portion."""
         self.start_all()
-        cluster, broker, take, found = self.cluster, self._shuffled()[0], _portions.Portions.take, []
+        cluster, broker, take, found = self.cluster, self._shuffled()[0], portions.Portions.take, []
 
-        def take_slowly(portions: _portions.Portions) -> list[TopicPartition]:
-            if portions and hasattr(portions, "has_begun"):
+        def take_slowly(left: portions.Portions) -> list[TopicPartition]:
+            if left and hasattr(left, "has_begun"):
                 found.extend(
                     each for each in cluster.brokers.values() if each.process is cluster.runtime.current.process
                 )
                 cluster.runtime.sleep(50)
-            portions.has_begun = True
-            return take(portions)
+            left.has_begun = True
+            return take(left)
 
-        cluster.patch(_portions.Portions, "take", take_slowly)
+        cluster.patch(portions.Portions, "take", take_slowly)
         if is_stopped := self.rng.random() < 0.5:
             broker.stop()
         else:
             self._kill(broker)
         cluster.runtime.run(lambda: bool(found), _BUSY_WAIT_MS)
-        cluster.patch(_portions.Portions, "take", take)
+        cluster.patch(portions.Portions, "take", take)
         self._pause(40)  # so the first portion's requests may or may not have arrived
         if found and found[0].up:
             self._counts["crashes between portions"] += 1

@@ -12,7 +12,7 @@ from odradek.broker.replication.leader import isr_changes
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.controller import controller
 from odradek.controller.elections.ballots import Ballots
-from odradek.controller.events import portions as _portions
+from odradek.controller.events import portions
 from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.znodes import paths
@@ -37,7 +37,7 @@ def elect_broker_4_next(site):
 @pytest.mark.parametrize("sizes", [[4, 8, 13], [25]], ids=["portions", "one portion"])
 def test_each_partition_is_written_once_and_each_broker_is_sent_it_once(start, order, dead, sizes):
     site = start(order)
-    site.patch(_portions, "SIZE", sizes[0])
+    site.patch(portions, "SIZE", sizes[0])
     elect_broker_4_next(site)
     before = site.versions()
     site.kill(*dead)
@@ -111,8 +111,8 @@ def test_activity_does_not_decide_who_leads(site):
 
 
 def test_no_other_event_runs_between_the_portions(site):
-    events, take = [], _portions.Portions.take
-    site.patch(_portions.Portions, "take", lambda portions: events.append("portion") or take(portions))
+    events, take = [], portions.Portions.take
+    site.patch(portions.Portions, "take", lambda left: events.append("portion") or take(left))
     site.active.events.on_processed = lambda name, *_: events.append(name)
     site.kill(1)
     site.until_left(1)
@@ -246,7 +246,7 @@ def test_a_leader_that_loses_only_zookeeper_loses_at_most_two_seconds(start, ord
 
 
 def test_no_follower_confirms_it_by_a_partition_that_gets_no_successor(site):
-    site.patch(_portions, "SIZE", 200)
+    site.patch(portions, "SIZE", 200)
     run_earlier_followers(site)
     fall_behind(site, TopicPartition("idle", 0))
     lost_ms = site.lost_during(partial(lose_zookeeper, site))

@@ -12,7 +12,7 @@ from odradek.broker.replication.follower.truncation import alignment
 from odradek.broker.replication.follower.truncation.target import Truncation
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent
 from odradek.broker.replication.isr.state import CommittedIsr, IsrPhase, PendingExpandIsr, PendingShrinkIsr
-from odradek.broker.replication.leader import isr_changes as proposals
+from odradek.broker.replication.leader import isr_changes as leader_isr_changes
 from odradek.broker.replication.leader import partition_reads
 from odradek.broker.replication.partition import Partition
 from odradek.controller.context import ControllerContext
@@ -200,7 +200,7 @@ def lost_answers_are_not_recognised(patch):
 
 @mutation(Invariant.COMPLETE_ISR, failovers.a_follower_that_is_behind_fetches_in_vain)
 def a_follower_that_lags_may_join(patch):
-    patch.setattr(proposals, "_may_join", lambda partition, replica: partition.is_leader)
+    patch.setattr(leader_isr_changes, "_may_join", lambda partition, replica: partition.is_leader)
 
 
 @mutation(Invariant.COMPLETE_ISR, failovers.a_leader_does_not_hear_that_a_follower_has_joined)
@@ -295,7 +295,9 @@ def a_diverging_fetch_counts_as_progress(patch):
         if result.diverging_epoch is not None:
             follower, end = partition.remote_replicas[params.replica_id], partition.log.log_end_offset
             now = partition.environment.clock.wall_ms()
-            proposals.update_follower(partition, follower, LogOffsetMetadata(end), 0, now, end, params.replica_epoch)
+            leader_isr_changes.update_follower(
+                partition, follower, LogOffsetMetadata(end), 0, now, end, params.replica_epoch
+            )
         return result
 
     patch.setattr(partition_reads, "read_records", read)

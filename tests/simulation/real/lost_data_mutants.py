@@ -8,8 +8,7 @@ from pathlib import Path
 from odradek.broker.replication import become_leader_or_follower, replica_manager
 from odradek.broker.replication.follower.truncation.cuts import FollowerCuts
 from odradek.broker.replication.follower.truncation.decision import Truncation
-from odradek.broker.replication.health import doubts as _doubts
-from odradek.broker.replication.health import last_run
+from odradek.broker.replication.health import doubts, last_run
 from odradek.broker.replication.leader import isr_changes as changes
 from odradek.broker.replication.replica.machine import Acknowledged
 from odradek.controller.elections import ballots
@@ -62,23 +61,23 @@ def mutation(invariant, caught_by):
 
 @mutation(Invariant.CLEAN_ELECTION, the_last_in_sync_replica_returns_with_half_its_log)
 def a_crash_raises_no_doubt(patch):
-    patch.setattr(_doubts, "_doubt_of", lambda log, stopped, high_watermark: Doubt.NONE)
+    patch.setattr(doubts, "_doubt_of", lambda log, stopped, high_watermark: Doubt.NONE)
 
 
 @mutation(Invariant.CLEAN_ELECTION, the_last_to_stop_returns_with_an_earlier_disk)
 def a_clean_stop_of_any_broker_epoch_counts(patch):
-    real = _doubts.read_clean_stop
+    real = doubts.read_clean_stop
 
     def read(directory, broker_epoch):
         file = Path(directory, ".odradek_cleanshutdown")
         return real(directory, int(file.read_text().split()[1]) if file.exists() else None)
 
-    patch.setattr(_doubts, "read_clean_stop", read)
+    patch.setattr(doubts, "read_clean_stop", read)
 
 
 @mutation(Invariant.CLEAN_ELECTION, a_doubt_outlasts_a_clean_stop)
 def a_clean_stop_ends_a_doubt(patch):
-    patch.setattr(_doubts.Doubts, "_doubt_now", lambda self, tp: Doubt.NONE)
+    patch.setattr(doubts.Doubts, "_doubt_now", lambda self, tp: Doubt.NONE)
 
 
 @mutation(Invariant.GOOD_REPLICAS_LEAD, the_last_to_stop_stays_away)
@@ -154,7 +153,7 @@ def any_log_start_counts_as_recorded(patch):
 
 @mutation(Invariant.OWNED_START, a_recorded_start_outlasts_the_checkpoint)
 def a_second_writer_changes_the_start(patch):
-    patch.setattr(_doubts, "stored_history", lambda log: setattr(log, "start", log.start._replace(inherited=1)))
+    patch.setattr(doubts, "stored_history", lambda log: setattr(log, "start", log.start._replace(inherited=1)))
 
 
 @mutation(Invariant.DURABILITY, a_recorded_start_outlasts_the_checkpoint)
@@ -183,7 +182,7 @@ def a_follower_starts_over_at_any_start(patch):
 
 @mutation(Invariant.CLEAN_ELECTION, an_empty_replica_waits_under_weak_settings)
 def a_crash_turns_a_loss_into_a_doubt(patch):
-    patch.setattr(_doubts, "read_losses", lambda directory: set())
+    patch.setattr(doubts, "read_losses", lambda directory: set())
 
 
 @mutation(Invariant.DURABILITY, an_uncommitted_tail_does_not_make_up_for_a_lost_first_segment)

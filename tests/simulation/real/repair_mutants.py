@@ -8,10 +8,10 @@ from itertools import islice
 from odradek.broker.coordinators.transactions.state_manager import TransactionStateManager
 from odradek.broker.replication.follower.truncation import deletions
 from odradek.broker.replication.follower.truncation.deletions import Deletions
-from odradek.broker.replication.health import doubts as _doubts
+from odradek.broker.replication.health import doubts
 from odradek.broker.replication.repair import attempt
-from odradek.broker.replication.repair import compaction as _compaction
-from odradek.broker.replication.repair import repairs as gaps
+from odradek.broker.replication.repair import compaction as replica_compaction
+from odradek.broker.replication.repair import repairs as replica_repairs
 from odradek.broker.replication.repair.attempt import Attempt
 from odradek.broker.replication.repair.copies import Copies, Waiver
 from odradek.broker.replication.repair.peers import Peers
@@ -41,7 +41,7 @@ def mutation(invariant, script=None):
 
 @mutation(Invariant.NO_SECOND_COPY, compaction.compaction_waits_for_an_absent_replica)
 def compaction_waits_for_nobody(patch):
-    patch.setattr(_compaction, "_clean_offset", lambda *_: MAX_INT64)
+    patch.setattr(replica_compaction, "_clean_offset", lambda *_: MAX_INT64)
 
 
 @mutation(Invariant.ISOLATION, compaction.compaction_waits_for_an_absent_replica)
@@ -100,12 +100,12 @@ def producers_stay_as_they_were_loaded(patch):
 
 @mutation(Invariant.DURABILITY, repairs.a_gap_of_an_earlier_release_is_repaired)
 def gaps_are_not_looked_for(patch):
-    patch.setattr(_doubts, "gaps_between", lambda segments, start: [])
+    patch.setattr(doubts, "gaps_between", lambda segments, start: [])
 
 
 @mutation(Invariant.DURABILITY, repairs.a_gap_of_an_earlier_release_is_repaired)
 def every_gap_is_lawful(patch):
-    patch.setattr(gaps, "record_loss", lambda log, offset: None)
+    patch.setattr(replica_repairs, "record_loss", lambda log, offset: None)
 
 
 @mutation(Invariant.COMPACTION, repairs.a_log_that_was_compacted_once_is_not_mixed_with_another)

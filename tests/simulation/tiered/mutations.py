@@ -6,7 +6,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 from odradek.broker.assembly import tiering
-from odradek.broker.replication.health import doubts as _doubts
+from odradek.broker.replication.health import doubts
 from odradek.broker.replication.replica import machine
 from odradek.broker.replication.replica.events import Leads
 from odradek.broker.replication.replica.state import StoreWait
@@ -284,7 +284,7 @@ def _wait_for_the_store_at_most(patch: Patch, longest: StoreWait) -> None:
 
 @of_recoveries(Invariant.OFFSETS_NOT_REUSED)
 def a_restart_ends_the_wait_for_the_store(patch: Patch) -> None:
-    patch.setattr(_doubts, "lasting_doubt", lambda state: state.doubt)
+    patch.setattr(doubts, "lasting_doubt", lambda state: state.doubt)
 
 
 @of_recoveries(Invariant.OFFSETS_NOT_REUSED)

@@ -9,9 +9,19 @@ from types import SimpleNamespace
 import pytest
 
 from benchmarks import suite
-from benchmarks.matrix import cells as dimensions
 from benchmarks.matrix import command
-from benchmarks.matrix.cells import FIXED, cell_named, drawn, selected
+from benchmarks.matrix.cells import (
+    CONNECTIONS,
+    DELIVERIES,
+    FIXED,
+    GROUPS,
+    KINDS,
+    PARTITIONS,
+    RECORDS,
+    cell_named,
+    drawn,
+    selected,
+)
 from benchmarks.matrix.loads import Sample
 from benchmarks.matrix.measure import Round, Run, rows_of
 from benchmarks.matrix.records import batches
@@ -25,17 +35,17 @@ def test_the_fixed_cells_cover_every_value():
     producing = [cell for cell in FIXED if cell.kind == "produce"]
     for dimension, values in {
         "codec": ("none", "gzip", "snappy", "lz4", "zstd"),
-        "records": dimensions.RECORDS,
-        "partitions": dimensions.PARTITIONS,
-        "connections": dimensions.CONNECTIONS,
-        "delivery": dimensions.DELIVERIES,
+        "records": RECORDS,
+        "partitions": PARTITIONS,
+        "connections": CONNECTIONS,
+        "delivery": DELIVERIES,
         "compacted": (False, True),
         "secured": (False, True),
         "replicas": (1, 3),
     }.items():
         assert {getattr(cell, dimension) for cell in producing} == set(values), dimension
-    assert {cell.kind for cell in FIXED} == set(dimensions.KINDS)
-    assert {(cell.groups, cell.members) for cell in FIXED if cell.groups} == set(dimensions.GROUPS)
+    assert {cell.kind for cell in FIXED} == set(KINDS)
+    assert {(cell.groups, cell.members) for cell in FIXED if cell.groups} == set(GROUPS)
     assert len(set(FIXED)) == len(FIXED) == 25
 
 
@@ -44,7 +54,7 @@ def test_a_seed_draws_the_same_new_cells_and_their_names_identify_them():
     assert cells[:10] == drawn(7, 10) != drawn(8, 10)
     assert len(set(cells) - set(FIXED)) == 300
     assert [cell_named(cell.name) for cell in cells] == cells
-    assert {cell.kind for cell in cells} == set(dimensions.KINDS)
+    assert {cell.kind for cell in cells} == set(KINDS)
 
 
 def test_cells_are_selected_by_name_or_by_a_part_of_it():

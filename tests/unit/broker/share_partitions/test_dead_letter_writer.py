@@ -11,7 +11,7 @@ from odradek.broker.coordinators.internal_topic import read_batches
 from odradek.broker.coordinators.share.outbox import RETRY_TIMEOUT_MS
 from odradek.broker.monitoring.metrics import MetricsRegistry
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
-from odradek.broker.share_partitions.dead_letters import writer as dead_letter_metrics
+from odradek.broker.share_partitions.dead_letters import writer as writer_module
 from odradek.broker.share_partitions.dead_letters.letters import Cause, DeadLetters
 from odradek.log.errors import StorageError
 from odradek.log.records.batch import RecordBatch
@@ -141,8 +141,8 @@ def test_originals_are_copied_across_compressed_batches_and_gaps_in_one_request(
     assert writer.outcomes == []
     assert writer.wait() == [None, None]
     assert writer.values() == [b"a", None, b"c", None, None, b"f", None, None]
-    assert writer.broker.metrics.value(*METERS, dead_letter_metrics.RECORDS, group_="g") == 8
-    assert writer.broker.metrics.value(*METERS, dead_letter_metrics.REQUESTS, group_="g") == 1
+    assert writer.broker.metrics.value(*METERS, writer_module.RECORDS, group_="g") == 8
+    assert writer.broker.metrics.value(*METERS, writer_module.REQUESTS, group_="g") == 1
 
 
 @pytest.mark.parametrize("limit", ["max.message.bytes", "segment.bytes", "message.max.bytes", "log.segment.bytes"])
@@ -202,7 +202,7 @@ def test_an_unusable_topic_fails_at_once_and_is_logged_once(tmp_path, caplog, na
     writer.send(1, 1)
     assert writer.wait() == [E.INVALID_CONFIG] * 2
     assert caplog.text.count(reason) == 1
-    assert writer.broker.metrics.value(*METERS, dead_letter_metrics.FAILURES, group_="g") == 2
+    assert writer.broker.metrics.value(*METERS, writer_module.FAILURES, group_="g") == 2
 
 
 def test_a_missing_topic_is_created_if_that_is_enabled(tmp_path):
@@ -241,9 +241,9 @@ def test_retries_end(writer):
 
 
 def test_the_meters_of_the_longest_idle_group_are_removed_at_the_limit(monkeypatch):
-    monkeypatch.setattr(dead_letter_metrics, "MAX_GROUPS", 2)
+    monkeypatch.setattr(writer_module, "MAX_GROUPS", 2)
     registry = MetricsRegistry()
-    meters = dead_letter_metrics.DeadLetterMetrics(registry)
+    meters = writer_module.DeadLetterMetrics(registry)
     for group in "abac":
-        meters.mark(dead_letter_metrics.RECORDS, group)
+        meters.mark(writer_module.RECORDS, group)
     assert {name.tags for name, _ in registry.items()} == {(("group", "a"),), (("group", "c"),)}

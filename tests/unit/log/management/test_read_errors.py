@@ -10,7 +10,6 @@ import pytest
 
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.read_errors import PAGE_BYTES, SPREAD_MS, SPREAD_PLACES
-from odradek.log.management import scrubber as _scrubber
 from odradek.log.partition.damage import damage_of
 from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.old_formats import iter_entries
@@ -215,7 +214,7 @@ def test_the_scrub_needs_no_rwf_nowait(broker, disk, monkeypatch):
 
 def test_a_pass_with_a_failed_check_does_not_count(broker, monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setattr(_scrubber, "read_sparing_cache", lambda *_: 1 // 0)
+        patch.setattr("odradek.log.management.scrubber.read_sparing_cache", lambda *_: 1 // 0)
         run_pass(broker)
     scrubber = broker.scrubber
     assert [each[:2] for each in scrubber.unchecked()] == [(TP, each.base_offset) for each in broker.log.segments]

@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 from odradek.broker.console.api import originals
-from odradek.broker.console.api import records as browse
+from odradek.broker.console.api import records as records_api
 from odradek.broker.console.question import Question
 from odradek.broker.console.records import responses
 from odradek.client.offsets import EARLIEST, LATEST
@@ -65,13 +65,13 @@ class Topic:
         self.logs, self.id, self.offline, self.fetches = logs, b"1" * 16, set(), 0
         clock = ManualClock()
         self.clock = SimpleNamespace(monotonic_ms=lambda: (clock.advance(tick_ms), clock.monotonic_ms())[1])
-        for module in (browse, originals):
+        for module in (records_api, originals):
             monkeypatch.setattr(module, "visible_topic", self._metadata)
-        monkeypatch.setattr(browse, "offsets", self._offsets)
+        monkeypatch.setattr(records_api, "offsets", self._offsets)
         monkeypatch.setattr(responses, "_request", self._fetch)
 
     def page(self, **question):
-        return browse.RecordBrowser(self.clock).browse(None, Question({"topic": "t", **question}))
+        return records_api.RecordBrowser(self.clock).browse(None, Question({"topic": "t", **question}))
 
     def following(self, page, direction, **question):
         cursors = page["begins" if direction == "older" else "cursors"]

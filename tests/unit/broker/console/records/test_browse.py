@@ -8,12 +8,11 @@ import msgpack
 import pytest
 
 from odradek.broker.console.access import Problem
-from odradek.broker.console.api import records as browse
+from odradek.broker.console.api import records as records_api
 from odradek.broker.console.api.originals import Originals
 from odradek.broker.console.question import Question
-from odradek.broker.console.records import budget as _budget
 from odradek.broker.console.records import scan
-from odradek.broker.console.records.budget import MIB, Budget
+from odradek.broker.console.records.budget import MIB, PAGE_BYTES, RECORD_BYTES, RECORD_HEADERS, Budget
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.old_formats import encode_wrapper
 from odradek.log.records.record import Record
@@ -43,7 +42,7 @@ def test_the_pages_hold_each_match_once_and_in_order(monkeypatch, seed):
     monkeypatch.setattr(scan, "PARTITION_BYTES", draw.choice([300, 256 * 1024]))
     monkeypatch.setattr(scan, "_LEAST_BYTES", 100)
     monkeypatch.setattr(scan, "HELD_BYTES", draw.choice([500, MIB]))
-    monkeypatch.setattr(browse, "ANSWER_BYTES", draw.choice([3000, MIB]))
+    monkeypatch.setattr(records_api, "ANSWER_BYTES", draw.choice([3000, MIB]))
     search = draw.choice([{}, {}, {"text": ": 7}"}, {"field": "n = 7"}])
     question = {"limit": draw.choice([3, 17, 100] if search else [17, 100]), "committed": draw.randrange(2), **search}
     visible = [
@@ -68,7 +67,7 @@ def test_the_pages_hold_each_match_once_and_in_order(monkeypatch, seed):
 
 
 def test_a_search_stops_inside_a_fetch_that_is_slow_to_decode(monkeypatch):
-    topic = Topic(monkeypatch, [log_of([b"\1"] * 1000, per_batch=1000)], tick_ms=browse.SCAN_MS // 10)
+    topic = Topic(monkeypatch, [log_of([b"\1"] * 1000, per_batch=1000)], tick_ms=records_api.SCAN_MS // 10)
     page = topic.page(start="first", text="absent", value_format="msgpack")
     assert (page["scanned"], page["cursors"], page["more"], page["full"]) == (22, {"0": 22}, True, False)
 
@@ -77,7 +76,7 @@ def test_a_wide_gap_before_a_large_batch_is_crossed_in_few_fetches(monkeypatch):
     log = log_of([b"old"])
     log.end = 2**40
     log.append([(1, bytes(900_000))])
-    topic = Topic(monkeypatch, [log], tick_ms=browse.SCAN_MS // 2)
+    topic = Topic(monkeypatch, [log], tick_ms=records_api.SCAN_MS // 2)
     page = topic.page()
     assert places([page, *islice(topic.walk(page, "older"), 20)]) == [(0, 2**40), (0, 0)]
     # The width grows fourfold until a fetch reaches the old record. After that, each halving of the rest takes one
@@ -147,7 +146,7 @@ def test_a_batch_that_expands_to_63_mb_is_read_in_pieces(monkeypatch, codec):
 
 @pytest.mark.parametrize("codec", [Codec.GZIP, Codec.ZSTD])
 def test_the_largest_records_stay_within_the_budget_of_a_page(monkeypatch, codec):
-    topic = Topic(monkeypatch, [log_of([bytes(_budget.RECORD_BYTES - 20)] * 4, codec, 4)])
+    topic = Topic(monkeypatch, [log_of([bytes(RECORD_BYTES - 20)] * 4, codec, 4)])
     export = Question({"topic": "t", "topic_id": topic.id.hex(), "records": [{"partition": 0, "offset": 2}]})
     for call in (
         lambda: topic.page(start="first")["records"],
@@ -156,13 +155,13 @@ def test_the_largest_records_stay_within_the_budget_of_a_page(monkeypatch, codec
     ):
         found, peak = peak_of(call)
         assert found
-        assert peak < _budget.PAGE_BYTES
+        assert peak < PAGE_BYTES
 
 
 def test_records_beyond_the_limits_are_listed_and_counted_but_never_exported(monkeypatch):
     log = Log()
-    headers = [("", None)] * (_budget.RECORD_HEADERS + 1)
-    log.append([(0, bytes(_budget.RECORD_BYTES)), (1, b"x", headers), (2, b" " * 3 * MIB), (3, b"[1]")], Codec.ZSTD)
+    headers = [("", None)] * (RECORD_HEADERS + 1)
+    log.append([(0, bytes(RECORD_BYTES)), (1, b"x", headers), (2, b" " * 3 * MIB), (3, b"[1]")], Codec.ZSTD)
     topic = Topic(monkeypatch, [log])
     reasons = [row.get("unreadable", "")[-13:] for row in topic.page()["records"]]
     assert reasons == ["t most 16 MiB", "", "", ""]
@@ -187,7 +186,7 @@ def test_a_record_with_too_many_headers_is_shown_with_the_first_ones(monkeypatch
     assert (page["records"], page["unsearched"]) == ([], 1)
 
 
-_LARGE = _budget.RECORD_BYTES - 100
+_LARGE = RECORD_BYTES - 100
 _WIDE_TEXT = "\U0001f600" + "\0" * (_LARGE - 20) + "needle"
 
 
@@ -205,7 +204,7 @@ def test_the_largest_values_are_decoded_and_searched_within_the_budget(monkeypat
     page, peak = peak_of(lambda: topic.page(value_format=form, schema='"string"', text='needle"', limit=1))
     (value,) = (row["value"] for row in page["records"])
     assert (value["form"], value["text"][: len(beginning)], value["cut"]) == (form, beginning, True)
-    assert peak < _budget.PAGE_BYTES
+    assert peak < PAGE_BYTES
 
 
 def test_the_items_of_a_messagepack_value_are_not_held_together(monkeypatch):
@@ -221,7 +220,7 @@ def test_a_compressed_message_of_the_old_formats_may_expand_to_16_mib(monkeypatc
     topic = Topic(monkeypatch, [log])
     for start, offsets in (("first", range(3)), ("end", range(197, 200))):
         page, peak = peak_of(lambda start=start: topic.page(start=start, limit=200, value_format="json", text="x"))
-        assert (page["scanned"], page["problems"], peak < _budget.PAGE_BYTES // 2) == (200, {}, True)
+        assert (page["scanned"], page["problems"], peak < PAGE_BYTES // 2) == (200, {}, True)
         assert places([topic.page(start=start, limit=3)]) == [(0, n) for n in offsets]
 
 
@@ -239,7 +238,7 @@ def test_an_export_never_substitutes_the_next_record_for_a_compacted_one(monkeyp
 def test_all_pages_share_one_budget(monkeypatch):
     topic, budget = Topic(monkeypatch, [log_of([b"a"])]), Budget(wait_ms=0)
     question = Question({"topic": "t", "topic_id": topic.id.hex(), "partition": 0, "offset": 0, "to_topic": "t"})
-    browser, originals = browse.RecordBrowser(topic.clock, None, budget), Originals(topic.clock, budget, None)
+    browser, originals = records_api.RecordBrowser(topic.clock, None, budget), Originals(topic.clock, budget, None)
     with budget.page(), budget.page():
         for call in (browser.browse, originals.export, originals.resend):
             with pytest.raises(Problem) as refusal:

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.broker.replication.leader import partition_reads
 from odradek.broker.replication.leader.isr_changes import maybe_shrink_isr
-from odradek.broker.replication.waiting import reader as _reader
+from odradek.broker.replication.waiting.reader import Reader
 from odradek.log.directory.log_dir import LogDir
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import (
@@ -201,14 +201,14 @@ def test_a_high_watermark_is_told_but_ends_no_wait(leader: Server, follower: Fol
 def test_another_role_is_told_at_once(
     leader: Server, follower: Follower, monkeypatch: pytest.MonkeyPatch, before_it_waits: bool
 ) -> None:
-    wait = _reader.Reader._wait
+    wait = Reader._wait
 
     def change_then_wait(*given):
         leader.obey(2, [1, 2], 2)
         wait(*given)
 
     if before_it_waits:
-        monkeypatch.setattr(_reader.Reader, "_wait", change_then_wait)
+        monkeypatch.setattr(Reader, "_wait", change_then_wait)
         follower.begin(wait_ms=500)
     else:
         follower.begin(wait_ms=500)
