@@ -31,10 +31,10 @@ from odradek.broker.replication.follower.room import Room
 from odradek.broker.replication.follower.syncs import sync_together
 from odradek.broker.replication.follower.truncation.alignment import Alignment, Diverged
 from odradek.broker.replication.follower.truncation.copies import Copies, ReadBatches
-from odradek.broker.replication.follower.truncation.cuts import is_questionable
 from odradek.broker.replication.follower.truncation.decision import Truncation
 from odradek.broker.replication.follower.truncation.deletions import Deletions
 from odradek.broker.replication.follower.truncation.histories import ReadBatch, needs_comparison
+from odradek.broker.replication.follower.truncation.starts import is_questionable
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.repair.peers import NO_ANSWER

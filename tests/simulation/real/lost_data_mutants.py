@@ -6,8 +6,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from odradek.broker.replication import become_leader_or_follower, replica_manager
-from odradek.broker.replication.follower.truncation.cuts import FollowerCuts
 from odradek.broker.replication.follower.truncation.decision import Truncation
+from odradek.broker.replication.follower.truncation.starts import FollowerCuts
 from odradek.broker.replication.health import doubts, last_run
 from odradek.broker.replication.leader import isr_changes as changes
 from odradek.broker.replication.replica.machine import Acknowledged

@@ -17,9 +17,9 @@ from odradek.broker.replication.follower.fetch_states import PartitionFetchState
 from odradek.broker.replication.follower.followed import Followed, SupersededError
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.truncation.copies import Copies
-from odradek.broker.replication.follower.truncation.cuts import FollowerCuts, epoch_to_compare
 from odradek.broker.replication.follower.truncation.decision import Truncation, prepare_cuts
 from odradek.broker.replication.follower.truncation.histories import Histories, ReadBatch, set_history
+from odradek.broker.replication.follower.truncation.starts import FollowerCuts, epoch_to_compare
 from odradek.broker.replication.follower.truncation.target import truncation_target
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.repair.peers import NO_ANSWER
