@@ -209,7 +209,8 @@ def test_what_is_each_broker_s_own_and_what_is_of_the_file(broker: Dynamic) -> N
 
 def test_mechanisms_of_all_listeners_are_those_of_new_ones(broker: Dynamic) -> None:
     assert broker.alter({"sasl.enabled.mechanisms": "PLAIN,OAUTHBEARER"}) is ErrorCode.NONE
-    oauth = {"listener.name.added.oauthbearer.sasl.jaas.config": jaas("OAUTHBEARER")}
+    unsigned = jaas("OAUTHBEARER", unsecuredLoginStringClaim_sub="admin")
+    oauth = {"listener.name.added.oauthbearer.sasl.jaas.config": unsigned}
     assert broker.alter({**broker.listeners("ADDED"), LOGIN.format("added"): ALICE, **oauth}) is ErrorCode.NONE
     broker.settle()
     assert broker.offered("ADDED") == ["OAUTHBEARER", "PLAIN"]

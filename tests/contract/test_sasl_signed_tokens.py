@@ -130,8 +130,9 @@ def test_tokens_that_do_not(broker: Broker, case: str) -> None:
 @pytest.mark.parametrize("prefix", ["", f"listener.name.{LISTENER.lower()}.oauthbearer."])
 def test_keys_without_a_handler_mean_signed_tokens(zookeeper: str, tmp_path: Path, prefix: str) -> None:
     """Kafka would accept the unsigned token instead."""
-    claims = {"sub": "admin", "iat": NOW, "exp": NOW + 86_400}
+    claims = {"sub": "admin", "iss": "https://issuer", "iat": NOW, "exp": NOW + 86_400}
     keys = {f"{prefix}sasl.oauthbearer.jwks.endpoint.url": jwks(tmp_path).as_uri()}
+    keys[f"{prefix}sasl.oauthbearer.expected.issuer"] = "https://issuer"
     with running_sasl_cluster(["odradek"], tmp_path, f"{zookeeper}/only-keys-{len(prefix)}", **keys) as cluster:
         assert tried(cluster.brokers[0], jwt.encode(claims, None, "none")) is not None
         assert tried(cluster.brokers[0], signed(claims)) is None

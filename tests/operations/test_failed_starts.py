@@ -66,6 +66,7 @@ class Attempt(Machine):
             listeners=f"PLAINTEXT://{self.address},SASL_PLAINTEXT://{HOST}:{self.ports[2]}",
             sasl_enabled_mechanisms="OAUTHBEARER",
             sasl_oauthbearer_jwks_endpoint_url=f"http://{self.silent_address()}/keys",
+            sasl_oauthbearer_expected_issuer="https://issuer",
         )
         prefix = "listener.name.sasl_plaintext.oauthbearer.sasl"
         package = "org.apache.kafka.common.security.oauthbearer"

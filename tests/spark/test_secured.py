@@ -32,7 +32,7 @@ from tests.support.certificates import Authority
 from tests.support.cluster import CLOCK, HOST
 from tests.support.dev_command import Command
 from tests.support.sasl import jaas
-from tests.support.token_server import AUDIENCE, TokenServer
+from tests.support.token_server import AUDIENCE, ISSUER, TokenServer
 
 SECRET = "delegation.token.secret.key=of-all-brokers"
 TOPIC = "orders"
@@ -54,6 +54,7 @@ class Secured:
             f"{prefix}.server.callback.handler.class": f"{HANDLERS}.OAuthBearerValidatorCallbackHandler",
             "sasl.oauthbearer.jwks.endpoint.url": self.provider.write_jwks(directory / "jwks.json").as_uri(),
             "sasl.oauthbearer.expected.audience": AUDIENCE,
+            "sasl.oauthbearer.expected.issuer": ISSUER,
         }
         arguments = ["--secure", "--brokers", "1", "--port", "0", "--override", SECRET]
         for name, value in overrides.items():

@@ -55,6 +55,8 @@ logger = logging.getLogger("broker.security.sasl.listeners")
 
 HANDLER = "sasl.server.callback.handler.class"
 KEYS_URL = "sasl.oauthbearer.jwks.endpoint.url"
+_ISSUER = "sasl.oauthbearer.expected.issuer"
+_UNSECURED_OPTIONS = ("unsecuredLogin", "unsecuredValidator")
 _UNSECURED_HANDLER = (
     "org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler"
 )
@@ -181,11 +183,23 @@ class SaslListeners:
 
     def _oauthbearer(self, listener: str, options: Mapping[str, str], handler: str | None) -> Make:
         values = ListenerValues(self._config, listener)
-        if handler in _SIGNED_HANDLERS or (handler is None and values.of_mechanism(oauthbearer.NAME, KEYS_URL)):
+        has_keys = bool(values.of_mechanism(oauthbearer.NAME, KEYS_URL))
+        if handler in _SIGNED_HANDLERS or (handler is None and has_keys):
+            if has_keys and not values.of_mechanism(oauthbearer.NAME, _ISSUER):
+                raise ConfigError(
+                    f"{_ISSUER} is not set for listener {listener}, which would accept the tokens of every issuer "
+                    "that shares the provider's keys; set it to the iss claim of your tokens"
+                )
             signed = self._signed_tokens(listener, values, not self._is_trial)
             if not self._is_trial:
                 self._signed[listener] = signed
             return lambda: OAuthBearerServer(signed.validate)
+        if handler is None and not any(name.startswith(_UNSECURED_OPTIONS) for name in options):
+            raise ConfigError(
+                f"{KEYS_URL} is not set for listener {listener}, so it cannot verify {oauthbearer.NAME} tokens; set "
+                'it, or for development accept unsigned tokens by adding unsecuredLoginStringClaim_sub="admin" to '
+                "the listener's login module"
+            )
         if handler is None or handler == _UNSECURED_HANDLER:
             try:
                 unsecured = UnsecuredValidator(options)

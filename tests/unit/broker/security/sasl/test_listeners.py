@@ -16,7 +16,7 @@ from odradek.broker.security.listeners import ListenerSecurity, ListenerTrial
 from odradek.broker.security.peers import PeerSecurity
 from odradek.broker.security.sasl.jaas_sources import JaasSources
 from odradek.broker.security.sasl.jwks import KeySet
-from odradek.broker.security.sasl.listeners import SaslListeners
+from odradek.broker.security.sasl.listeners import KEYS_URL, SaslListeners
 from odradek.broker.security.sasl.scram_credentials import ScramCredentials
 from odradek.broker.security.sasl.signed_tokens import SignedTokens
 from odradek.network.protocol.messages.api_versions import ApiVersionsResponse
@@ -38,6 +38,7 @@ KRB5 = "com.sun.security.auth.module.Krb5LoginModule"
 OAUTH = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule"
 JAAS = "listener.name.out.{}.sasl.jaas.config"
 HANDLER = "listener.name.out.{}.sasl.server.callback.handler.class"
+BEARER = {"sasl.enabled.mechanisms": "OAUTHBEARER", JAAS.format("oauthbearer"): f"{OAUTH} required;"}
 
 
 def no_signed_tokens(listener: str, values: ListenerValues, keep_fresh: bool) -> SignedTokens:
@@ -149,9 +150,38 @@ def test_own_handlers() -> None:
     assert run(oauth, "OAUTHBEARER", b"n,,\x01auth=Bearer other\x01\x01", b"\x01") == '{"status":"invalid_token"}'
 
 
-def test_tokens_that_anybody_can_make_are_not_taken_in_silence(caplog: pytest.LogCaptureFixture) -> None:
-    taken = {"sasl.enabled.mechanisms": "OAUTHBEARER", JAAS.format("oauthbearer"): f"{OAUTH} required;"}
-    listeners(taken).settings("OUT")
+@pytest.mark.parametrize(
+    ("given", "message"),
+    [
+        ({}, "jwks.endpoint.url is not set for listener OUT"),
+        ({JAAS.format("oauthbearer"): f'{OAUTH} required clientId="a";'}, "cannot verify OAUTHBEARER tokens"),
+        ({"listener.name.other.sasl.oauthbearer.jwks.endpoint.url": "file:///keys"}, "cannot verify"),
+        ({KEYS_URL: "file:///keys"}, "expected.issuer is not set for listener OUT"),
+        ({KEYS_URL: "file:///keys", "sasl.oauthbearer.expected.issuer": " "}, "expected.issuer is not set"),
+    ],
+)
+def test_a_listener_that_cannot_tell_whose_tokens_it_gets_is_refused(given: dict[str, str], message: str) -> None:
+    with pytest.raises(ConfigError, match=message):
+        listeners(BEARER | given).settings("OUT")
+    with pytest.raises(ConfigError, match=message):
+        listeners({}).check("OUT", KafkaConfig(BASE | BEARER | given))
+
+
+@pytest.mark.parametrize(
+    "asked",
+    [
+        {JAAS.format("oauthbearer"): f'{OAUTH} required unsecuredLoginStringClaim_sub="admin";'},
+        {JAAS.format("oauthbearer"): f'{OAUTH} required unsecuredValidatorRequiredScope="kafka";'},
+        {
+            HANDLER.format("oauthbearer"): "org.apache.kafka.common.security.oauthbearer.internals.unsecured."
+            "OAuthBearerUnsecuredValidatorCallbackHandler"
+        },
+    ],
+)
+def test_tokens_that_anybody_can_make_are_not_taken_in_silence(
+    asked: dict[str, str], caplog: pytest.LogCaptureFixture
+) -> None:
+    listeners(BEARER | asked).settings("OUT")
     assert "listener OUT accepts unsecured OAUTHBEARER tokens" in caplog.text
     KeySet("https://issuer/keys", ManualClock(), 1)
     assert "not encrypted" not in caplog.text
