@@ -24,6 +24,7 @@ from odradek.spark_jobs.jobs.archive import format_option, open_archive, with_se
 from odradek.spark_jobs.jobs.backup import target as steps
 from odradek.spark_jobs.jobs.backup.archive_origins import MIXED
 from odradek.spark_jobs.jobs.backup.catalog import Catalog, read_catalog
+from odradek.spark_jobs.jobs.backup.levels import read_levels
 from odradek.spark_jobs.jobs.backup.progress import CHECKPOINT, STATE
 from odradek.spark_jobs.jobs.backup.restored_topics import TargetTopics
 from odradek.spark_jobs.jobs.backup.schemas import Schemas
@@ -92,7 +93,7 @@ def run(
             _check_absent(frame, server, sorted(extents.keys() & catalog.keys()))
         if schemas is not None:
             homes = {name for name, each in catalog.items() if each.cluster_id == plan.cluster_id}
-            steps.bring_schemas(schemas, sources, registry, homes)
+            steps.bring_schemas(schemas, read_levels(archive.files), sources, registry, homes)
         created = plan.create()
         if not wanted and not created:
             say(nothing)

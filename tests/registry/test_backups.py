@@ -11,6 +11,7 @@ from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.jobs.backup.catalog import Commit, surveyed
 from odradek.spark_jobs.jobs.backup.groups import Group, set_positions
+from odradek.spark_jobs.jobs.backup.levels import current_levels
 from odradek.spark_jobs.jobs.backup.schemas import Schemas, import_schemas
 from odradek.spark_jobs.jobs.backup.settings import apply_settings
 from odradek.spark_jobs.options.connection import open_cluster
@@ -71,7 +72,7 @@ def test_schemas_keep_their_ids(old, new):
     assert schemas.lacks(["orders"]) == ["the schemas of topic orders (id 77): the registry has no such schema"]
     versions = schemas.of_topics(["orders"])
     assert sorted(each[:3] for each in versions) == [("money", 1, 2), ("orders-key", 1, 4), ("orders-value", 1, 3)]
-    assert [import_schemas(target, versions, schemas.deleted) for _ in range(2)] == [3, 0]
+    assert [import_schemas(target, versions, schemas.deleted, {}) for _ in range(2)] == [3, 0]
     assert [target.by_id(number) for number in (3, 4)] == [source.by_id(number) for number in (3, 4)]
     assert target.subjects() == ["money", "orders-value"]
     assert target.register("orders-value", ORDER) == 3
@@ -79,7 +80,7 @@ def test_schemas_keep_their_ids(old, new):
     assert target.register("refunds-value", {"schema": '"long"'}) == source.register("b", {"schema": '"bytes"'}) == 5
     schemas.add({"clash": {prefix(1): True, prefix(5): True}}, source)
     with pytest.raises(RegistryError, match="the id 5 belongs to another schema"):
-        import_schemas(target, schemas.of_topics(["clash"]), [])
+        import_schemas(target, schemas.of_topics(["clash"]), [], {})
     assert "other" not in target.subjects()
 
 
@@ -91,6 +92,33 @@ def test_topics_that_share_a_schema_keep_their_own_subjects(old):
         schemas.add({topic: {prefix(number): True}}, source)
     assert [each.subject for each in schemas.of_topics(["owed"])] == [f"{context}owed-value"]
     assert len(schemas.of_topics(["paid", "owed"])) == 2
+
+
+def test_a_recovered_registry_refuses_what_the_old_one_refused():
+    def levels():
+        return [registry.config(each, inherited=True)["compatibility"] for each in ("", *subjects)]
+
+    subjects = ["orders-key", "orders-value"]
+    with odradek.Cluster(schema_registry=True) as cluster:
+        registry, schemas = RegistryAdmin(cluster.schema_registry.url), Schemas()
+        ids = [registry.register(subjects[0], MONEY), registry.register(subjects[1], {"schema": '"int"'})]
+        registry.set_config("", {"compatibility": "FULL"})
+        registry.set_config("orders-key", {"compatibility": "FORWARD"})
+        schemas.add({"orders": {prefix(each): True for each in ids}}, registry)
+        versions, archived = schemas.of_topics(["orders"]), current_levels(registry, subjects)
+
+        cluster.reset()
+        assert current_levels(registry, subjects) == {}
+        assert import_schemas(registry, versions, [], archived) == 2
+        assert levels() == ["FULL", "FORWARD", "FULL"]
+        with pytest.raises(RegistryError, match="incompatible"):
+            registry.register("orders-value", {"schema": '"long"'})
+
+        # A registry that is in use keeps its default, and the levels of its subjects.
+        cluster.reset()
+        import_schemas(registry, versions[:1], [], {})
+        import_schemas(registry, versions, [], archived)
+        assert levels() == ["BACKWARD", "BACKWARD", "FULL"]
 
 
 def test_positions_and_settings_outlive_their_topic(old):

@@ -17,6 +17,7 @@ from odradek.spark_jobs.driver.session import Files
 from odradek.spark_jobs.jobs import archive, restore
 from odradek.spark_jobs.jobs.backup import keeper
 from odradek.spark_jobs.jobs.backup.catalog import read_catalog
+from odradek.spark_jobs.jobs.backup.levels import read_levels
 from odradek.spark_jobs.jobs.backup.schema_ids import named_in
 from tests.spark.test_archive import archived, source
 from tests.spark.test_archive_restore import invoke
@@ -155,7 +156,9 @@ def test_a_restore_stops_before_an_id_changes_its_meaning(spark, cluster, tmp_pa
         # A context stands for the old registry.
         assert registry.register(f":.old:{topic}-value", {"schema": '"long"'}) == 1
         options = ["--topics", topic, "--schema-registry", url, "--registry-context", "old"]
+        registry.set_config(":.old:", {"compatibility": "FULL"})
         assert "lacks" not in invoke(archive, cluster, tmp_path, *options)[0]
+        assert read_levels(Files(spark, str(tmp_path)))[f":.old:{topic}-value"] == "FULL"
         assert "add --schema-registry" in invoke(restore, new, tmp_path, exit_code=1)[1]
         registry.delete(f":.old:{topic}-value", None, permanent=True)
         registry.set_mode(":.old:refunds-value", "IMPORT")

@@ -8,6 +8,7 @@ from typing import Any
 from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.spark_jobs.driver.session import Files, say
 from odradek.spark_jobs.jobs.backup.catalog import update_catalog
+from odradek.spark_jobs.jobs.backup.levels import update_levels
 from odradek.spark_jobs.jobs.backup.progress import noted_position
 from odradek.spark_jobs.jobs.backup.schema_ids import named_in
 from odradek.spark_jobs.jobs.backup.schemas import Schemas
@@ -36,17 +37,21 @@ def complete_schemas(files: Files, archived: Any, registry: RegistryAdmin | None
 
 
 class Keeper:
-    """Of one run. Settings and positions change without new records, so it is called apart from the batches."""
+    """Of one run. Settings, levels and positions change without records, so it is called apart from the batches."""
 
-    def __init__(self, files: Files, options: ReadOptions) -> None:
+    def __init__(self, files: Files, options: ReadOptions, registry: RegistryAdmin | None) -> None:
         self._files = files
         self._options = options
+        self._registry = registry
         self.lacks: list[str] = []
 
     def __call__(self) -> None:
         position, schemas = noted_position(self._files), Schemas.read(self._files) or Schemas()
         ids = {} if position is None else position.whole().topic_ids
         lacks = update_catalog(self._files, self._options, ids, SystemClock()) + schemas.lacks(schemas.named)
+        if self._registry is not None:
+            subjects = {each.subject for each in schemas.of_topics(schemas.versions)}
+            lacks += update_levels(self._files, self._registry, sorted(subjects))
         for each in lacks:
             if each not in self.lacks:
                 say(f"warning: the archive lacks {each}")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import asdict, dataclass, field
 
 from odradek.schemas.errors import RegistryError
@@ -10,7 +10,8 @@ from odradek.schemas.registry.admin import NO_SCHEMA, RefusedError, RegistryAdmi
 from odradek.schemas.registry.copying import Report, carry_out, plan_import, references_of
 from odradek.schemas.registry.subjects import context_of
 from odradek.spark_jobs.driver.notes import Notes
-from odradek.spark_jobs.driver.session import Files
+from odradek.spark_jobs.driver.session import Files, say
+from odradek.spark_jobs.jobs.backup.levels import set_levels
 from odradek.spark_jobs.jobs.backup.progress import STATE
 from odradek.spark_jobs.jobs.backup.schema_ids import MAX_SURE, Named, merged, number_of
 
@@ -99,7 +100,9 @@ class Schemas:
         return None
 
 
-def import_schemas(registry: RegistryAdmin, versions: list[Version], deleted: Collection[tuple[str, int]]) -> int:
+def import_schemas(
+    registry: RegistryAdmin, versions: list[Version], deleted: Collection[tuple[str, int]], levels: Mapping[str, str]
+) -> int:
     """Give each id its archived meaning, and return how many versions were missing. Raises RegistryError.
 
     Nothing is changed if the registry has another schema under one of the ids or versions.
@@ -107,6 +110,10 @@ def import_schemas(registry: RegistryAdmin, versions: list[Version], deleted: Co
     report = Report()
     plan = plan_import(versions, deleted, registry, report)
     if not report.uncompared:
+        # Before the versions, because a repeated restore leaves the levels of existing subjects alone.
+        new = [name for name in {each.subject for each in plan.imports} if not registry.versions(name, deleted=True)]
+        for each in set_levels(registry, levels, new):
+            say(f"warning: cannot restore {each}")
         carry_out(plan, registry, report, lambda _: None)
     if problems := report.uncompared + report.failed:
         raise RegistryError("; ".join(problems))

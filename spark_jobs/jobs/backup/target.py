@@ -21,7 +21,11 @@ _WAY_OUT = "Nothing was restored. To restore the records although they may decod
 
 
 def bring_schemas(
-    schemas: Schemas, topics: Collection[str], registry: RegistryAdmin | None, at_home: Collection[str]
+    schemas: Schemas,
+    levels: Mapping[str, str],
+    topics: Collection[str],
+    registry: RegistryAdmin | None,
+    at_home: Collection[str],
 ) -> None:
     """Make each schema id of these topics mean the same in the registry. Raises click.ClickException.
 
@@ -36,7 +40,7 @@ def bring_schemas(
     if registry is None:
         raise click.ClickException(f"the records name schemas; add --schema-registry with the target's. {_WAY_OUT}")
     try:
-        imported = import_schemas(registry, versions, schemas.deleted)
+        imported = import_schemas(registry, versions, schemas.deleted, levels)
     except RegistryError as error:
         raise click.ClickException(f"cannot restore the schemas: {error}. {_WAY_OUT}") from None
     say(f"imported {counted(imported, 'schema version')}; the registry had {len(versions) - imported}")
