@@ -2,6 +2,9 @@
 
 The order of requests and responses is kept in `network/server/connections/flow.py`. At a bound the write is simply not
 passed, so its connection waits for the response, as it does in Kafka.
+
+The default depth is 64 because librdkafka sends a request for each partition. On two slow cores, it cannot send 3,000
+records a second to 24 partitions at a depth of 16, and 32 leaves no margin.
 """
 
 from __future__ import annotations
