@@ -100,7 +100,7 @@ REJECTIONS = {
     "millions of arrays": ("messagepack", b"\xdd\0\x40\0\0" + b"\x90" * 2**22, "more than"),
     "huge repetition": ("topic-pattern", b"a\na{99999999999}", "too large"),
     "many digits": ("double", b"9" * 100_000 + b"x", "not a number"),
-    "signed escape": ("properties", b"a=\\u+123", "hexadecimal digits"),
+    "signed escape": ("properties", b"a=\\u+123", r"malformed \\u escape"),
     "deep groups": ("topic-pattern", b"a\n" + b"(" * 2000, "too deeply"),
     "many dashes": ("pem", b"-" * 2**20, "no certificate"),
     "many spaces": ("pem", b"-BEGIN" + b" " * 2**20, "no certificate"),

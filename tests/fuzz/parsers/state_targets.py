@@ -159,7 +159,7 @@ STATE_TARGETS = {
         TlsConfigError,
         "Settings.pem",
         # Kafka allows headers and unequal labels, needs no padding, and does not decode other blocks.
-        stricter="no certificate|not well-formed",
+        stricter="no certificate|not well-formed|is cut off or is not valid base64",
         # We need no whitespace around a block, and ignore excess padding.
         laxer="No matching|Input byte|Last unit",
     ),
