@@ -174,7 +174,7 @@ def test_a_reserved_port_is_explained():
     ],
 )
 def test_what_is_left_out_is_refused_in_one_line(arguments, tmp_path):
-    (tmp_path / "a").write_text("zookeeper.connect=127.0.0.1:1\n")
+    (tmp_path / "a").write_text("zookeeper.connect=127.0.0.1:1\nlog.dirs=data\n")
     assert re.fullmatch(REFUSAL, run(ODRADEK, *arguments.split(), code=1, directory=tmp_path)[1])
 
 
