@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from odradek.network.client.any_broker import AnyBroker
 from odradek.network.client.cluster_metadata import BrokerAddress, ClusterMetadata, TopicMetadata
 from odradek.network.client.connection import Connection, RequestTimedOut
-from odradek.network.client.connection_pool import ConnectionPool, Versions
+from odradek.network.client.connection_pool import ConnectionPool, Spares, Versions
 from odradek.network.client.long_waits import LongWaits
 from odradek.network.client.lookout import Lookout
 from odradek.network.protocol.api import API, ApiKey
@@ -27,7 +27,6 @@ from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFail
 from odradek.timer.backoff import Backoff
 
 if TYPE_CHECKING:
-    from odradek.network.client.spare_connections import SpareConnections
     from odradek.network.protocol.message import Request
     from odradek.timer.clock import Clock
 
@@ -128,7 +127,7 @@ class ClusterClient:
         max_idle_ms: int = 540_000,
         warn: Callable[[str], None] | None = None,
         on_lost_response: Callable[[Request], None] | None = None,
-        spares: SpareConnections | None = None,
+        spares: Spares | None = None,
     ) -> None:
         """`bootstrap` is `host:port,host:port` or a list. `topic_patience_ms` is how long a topic that a broker does
         not know is asked for again, as it may have been made a moment ago. Raises ValueError for an address that is

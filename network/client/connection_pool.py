@@ -9,7 +9,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.network.client.cluster_metadata import BrokerAddress
 from odradek.network.client.connection import Connection, RequestTimedOut
@@ -22,7 +22,6 @@ from odradek.network.version import SOFTWARE_NAME, VERSION
 from odradek.timer.backoff import Backoff
 
 if TYPE_CHECKING:
-    from odradek.network.client.spare_connections import SpareConnections
     from odradek.network.protocol.message import Request
     from odradek.timer.clock import Clock
 
@@ -90,6 +89,14 @@ class _History:
             raise ConnectionFailed(str(self._error)) from self._error
 
 
+class Spares(Protocol):
+    """Keeps idle connections that outlive their pool."""
+
+    def take(self, host: str, port: int) -> Connection | None: ...
+
+    def keep(self, connection: Connection) -> None: ...
+
+
 class ConnectionPool:
     """Keeps idle connections by address; thread-safe.
 
@@ -112,7 +119,7 @@ class ConnectionPool:
         max_idle_ms: int = -1,
         waits: LongWaits | None = None,
         on_lost_response: Callable[[Request], None] | None = None,
-        spares: SpareConnections | None = None,
+        spares: Spares | None = None,
         _has_left: Callable[[BrokerAddress], bool] = lambda broker: False,
     ) -> None:
         self._spares = spares

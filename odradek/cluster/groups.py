@@ -16,10 +16,10 @@ from odradek.client.offsets import EARLIEST, LATEST
 from odradek.cluster.advice import for_python
 from odradek.cluster.fault import Fault
 from odradek.cluster.records import TimedCall, offsets_of
+from odradek.cluster.spare_connections import SpareConnections
 from odradek.cluster.waiting import blocks_a_loop, is_abandoned
 from odradek.errors import ClusterError, ClusterTimeoutError
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.spare_connections import SpareConnections
 from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import pause
 from odradek.timer.plurals import counted

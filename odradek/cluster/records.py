@@ -20,6 +20,7 @@ from odradek.client.producer import ProduceError, Producer, ProducerSettings
 from odradek.client.routing import Failure, is_retriable
 from odradek.cluster.advice import for_python
 from odradek.cluster.produce_order import ProduceOrder
+from odradek.cluster.spare_connections import SpareConnections
 from odradek.cluster.values import Record
 from odradek.cluster.waiting import is_abandoned
 from odradek.errors import ClusterError, ClusterTimeoutError
@@ -27,7 +28,6 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.client.security import client_security
-from odradek.network.client.spare_connections import SpareConnections
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import UnfrozenClock, pause
 from odradek.timer.plurals import counted
