@@ -10,6 +10,7 @@ import ssl
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -111,13 +112,20 @@ def test_passwords_and_users(guarded: Guarded, record_property: Callable[[str, o
     def bad(password: str) -> Callable[[int], bool]:
         return lambda number: not enters(guarded, number, password)
 
+    def is_deleted(number: int) -> bool:
+        """A deletion also closes the user's connections, and so the one whose login is just succeeding."""
+        with suppress(ConnectionFailed):
+            guarded.log_in("SCRAM-SHA-256", scram("erin", "third"), number=number).close()
+            return False
+        return not enters(guarded, number, "third")
+
     def setting(password: str | None) -> Callable[[], None]:
         return lambda: set_user(guarded, password)
 
     measure(record_property, guarded, "a user is made", good("first"), setting("first"))
     measure(record_property, guarded, "a password is changed, the new one", good("second"), setting("second"))
     measure(record_property, guarded, "a password is changed, the old one", bad("second"), setting("third"))
-    measure(record_property, guarded, "a user is deleted", bad("third"), setting(None))
+    measure(record_property, guarded, "a user is deleted", is_deleted, setting(None))
 
 
 @pytest.fixture
