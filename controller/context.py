@@ -20,8 +20,8 @@ _NOTHING = ReplicaAssignment(())
 class ControllerContext:
     """The controller's picture of the cluster."""
 
-    def __init__(self, _timing: Timing | None = None) -> None:
-        self._timing = _timing or Timing()
+    def __init__(self, timing: Timing | None = None) -> None:
+        self._timing = timing or Timing()
         self.on_change: Callable[[TopicPartition | PartitionReplica, str, str], None] | None = None
         """Told of a partition or replica that goes from a state to another, while somebody looks on."""
         self.reset()

@@ -136,7 +136,7 @@ class ControllerRequests:
         election: ElectionType,
         callback: Callable[[dict[TopicPartition, ElectionResult]], None],
         *,
-        _is_injected: bool = False,
+        is_injected: bool = False,
     ) -> None:
         """Elect leaders; the caller may wait until its metadata shows the leaders in the results."""
 
@@ -145,7 +145,7 @@ class ControllerRequests:
 
         name, state = "ReplicaLeaderElection", ControllerState.MANUAL_LEADER_BALANCE
         elect = partial(self._elections.from_api, election=election)
-        if election is ElectionType.UNCLEAN or _is_injected:
+        if election is ElectionType.UNCLEAN or is_injected:
             self._request(name, state, lambda: elect(partitions), callback, refuse)
             return
         plan = PreferredElection(self._core, partitions, elect)

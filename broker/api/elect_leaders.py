@@ -80,4 +80,4 @@ def handle(call: Call[ElectLeadersRequest]) -> None:
         refusal = ElectionResult(ErrorCode.NOT_CONTROLLER)
         respond(dict.fromkeys(partitions, refusal))
         return
-    broker.controller.elect_leaders(partitions, election, on_elected, _is_injected=is_tagged(request))
+    broker.controller.elect_leaders(partitions, election, on_elected, is_injected=is_tagged(request))

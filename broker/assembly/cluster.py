@@ -127,7 +127,7 @@ def hand_over_leadership(
         context.clock,
         wrap,
         together,
-        _is_zookeeper_away=lambda: session.is_overdue,
+        is_zookeeper_away=lambda: session.is_overdue,
     )
 
 

@@ -206,7 +206,7 @@ def _make_fetchers(
             config.get_int("request.timeout.ms"),
             config.get_int("replica.socket.receive.buffer.bytes"),
             wrap,
-            _openings=openings,
+            openings=openings,
         )
         received = fetcher_meter(metrics, "BytesPerSec", name, node)
         requests = fetcher_meter(metrics, "RequestsPerSec", name, node)

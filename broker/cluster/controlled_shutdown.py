@@ -31,7 +31,7 @@ def controlled_shutdown(
     wrap: SocketWrapper | None = None,
     together: Mapping[int, int] | None = None,
     *,
-    _is_zookeeper_away: Callable[[], bool] = lambda: False,
+    is_zookeeper_away: Callable[[], bool] = lambda: False,
 ) -> bool:
     """Try up to `controlled.shutdown.max.retries` times; returns whether this broker leads nothing any more. `wrap`
     secures the connection to the controller. `together` has the epochs of the brokers that stop with this one.
@@ -42,18 +42,18 @@ def controlled_shutdown(
     attempts = config.get_int("controlled.shutdown.max.retries")
     backoff_ms = config.get_int("controlled.shutdown.retry.backoff.ms")
     for attempt in range(1, attempts + 1):
-        if _is_zookeeper_away():
+        if is_zookeeper_away():
             logger.warning("giving up the controlled shutdown: ZooKeeper has been unreachable for a session timeout")
             return False
         asked = metadata_cache.controller_id
-        outcome = _attempt(config, metadata_cache, broker_epoch(), clock, wrap, together, _is_zookeeper_away)
+        outcome = _attempt(config, metadata_cache, broker_epoch(), clock, wrap, together, is_zookeeper_away)
         if outcome:
             logger.info("controlled shutdown succeeded")
             return True
         if attempt < attempts:
             logger.info("controlled shutdown attempt %d did not succeed, trying again", attempt)
             until_ms = clock.monotonic_ms() + backoff_ms
-            while not _is_zookeeper_away() and (left_ms := until_ms - clock.monotonic_ms()) > 0:
+            while not is_zookeeper_away() and (left_ms := until_ms - clock.monotonic_ms()) > 0:
                 if outcome is None and metadata_cache.controller_id not in (None, asked):
                     break  # a drain gives the last controller time to stop, and its successor need not be waited for
                 pause(clock, min(left_ms, _CHECK_MS))

@@ -46,7 +46,7 @@ def take_offline(
             core.partitions.elect_waiting(portion)
             elected = {each for each, state in before.items() if context.leadership.get(each) != state}
             leaving = [replica for each in portion for replica in gone_of.get(each, ())]
-            core.replicas.change(leaving, ReplicaStatus.OFFLINE, _elected=elected)
+            core.replicas.change(leaving, ReplicaStatus.OFFLINE, elected=elected)
             unannounced = (
                 each
                 for each, state in before.items()

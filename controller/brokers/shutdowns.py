@@ -93,7 +93,7 @@ class Shutdown(Series):
         followed = [PartitionReplica(each, broker) for each in replicated if leadership[each].leader != broker]
         with core.batch.outbox.gathering():
             self.hand_over([each for each in replicated if each not in self._drained])
-            core.replicas.change(followed, ReplicaStatus.OFFLINE, _elected=self._elected)
+            core.replicas.change(followed, ReplicaStatus.OFFLINE, elected=self._elected)
 
     def remaining(self) -> list[TopicPartition]:
         """What the broker still leads, and what another attempt may move."""

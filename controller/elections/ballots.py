@@ -150,7 +150,7 @@ class Ballots:
                 before, after, replicas, min_isr, self.machines(self._cluster.assignment(partition))
             )
         elif before.eligibility.is_stored or not after.eligibility.is_empty:
-            after = replace(after, _eligibility=Eligibility(is_stored=before.eligibility.is_stored))
+            after = replace(after, eligibility=Eligibility(is_stored=before.eligibility.is_stored))
         return replace(after, controller_epoch=self._cluster.epoch)
 
     def come_back(self, wait: Verdict | None) -> None:

@@ -43,7 +43,7 @@ def voided(state: PartitionState, used_epoch: int, *, is_declared: bool = False)
     """For a state from a backup, whose leader and ISR may lack committed records, and whose next epochs were used."""
     is_declared = is_declared or state.eligibility.is_declared
     eligibility = replace(state.eligibility, replicas=(), is_restored=True, is_declared=is_declared, deleted=())
-    return replace(state, leader=NO_LEADER, leader_epoch=used_epoch + EPOCH_MARGIN, _eligibility=eligibility)
+    return replace(state, leader=NO_LEADER, leader_epoch=used_epoch + EPOCH_MARGIN, eligibility=eligibility)
 
 
 def with_eligibility(
@@ -68,7 +68,7 @@ def with_eligibility(
     found = Eligibility(
         eligible, unclean_epoch, known.is_stored, is_restored, is_restored and known.is_declared, forked_epoch, deleted
     )
-    return after if found == after.eligibility else replace(after, _eligibility=found)
+    return after if found == after.eligibility else replace(after, eligibility=found)
 
 
 def candidates_of(state: PartitionState, replicas: Collection[int]) -> list[int]:

@@ -53,7 +53,7 @@ def elect_by_reports(ballot: Ballot, *, unclean_allowed: bool, is_forced: bool, 
     """
     state, verdict = replace(ballot.state, leader_epoch=ballot.used_epoch), ballot.verdict()
     if ballot.is_forked:
-        state = replace(state, _eligibility=replace(state.eligibility, forked_epoch=state.leader_epoch + 1))
+        state = replace(state, eligibility=replace(state.eligibility, forked_epoch=state.leader_epoch + 1))
     live = tuple(item for item in ballot.replicas if item in ballot.online)
     if verdict.leader == NO_LEADER and not (unclean_allowed and (is_forced or ballot.unclean_wait() is None)):
         return Election(None)
@@ -118,4 +118,4 @@ def _elected_uncleanly(state: PartitionState, leader: int, record_recovery: bool
 
 def _with_new_history(state: PartitionState) -> PartitionState:
     """Followers give up the committed records of earlier epochs that this leader lacks."""
-    return replace(state, _eligibility=replace(state.eligibility, unclean_epoch=state.leader_epoch))
+    return replace(state, eligibility=replace(state.eligibility, unclean_epoch=state.leader_epoch))

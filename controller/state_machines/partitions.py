@@ -166,7 +166,7 @@ class PartitionStateMachine:
             is_missed = report is None or report.recorded_start < start.offset
             if is_missed and start.topic_id == self._context.topic_ids.get(item.topic):
                 eligibility = replace(state.eligibility, deleted=(start.epoch, start.offset))
-                found[item] = replace(election, state=replace(state, _eligibility=eligibility))
+                found[item] = replace(election, state=replace(state, eligibility=eligibility))
         return found
 
     def reassignment_rule(self) -> Rule:

@@ -53,16 +53,16 @@ class ReplicaStateMachine:
         self.change(offline, ReplicaStatus.OFFLINE)
 
     def change(
-        self, replicas: Sequence[PartitionReplica], target: ReplicaStatus, *, _elected: Container[TopicPartition] = ()
+        self, replicas: Sequence[PartitionReplica], target: ReplicaStatus, *, elected: Container[TopicPartition] = ()
     ) -> None:
         """Move `replicas` to `target`. Raises `ControllerMovedError` and `SessionExpiredError`, and logs others.
 
-        The states of the partitions in `_elected` have just been written and announced.
+        The states of the partitions in `elected` have just been written and announced.
         """
         if not replicas:
             return
         effects = self._effects.copy()
-        effects[ReplicaEffect.STOP] = partial(self._stop, elected=_elected)
+        effects[ReplicaEffect.STOP] = partial(self._stop, elected=elected)
         try:
             with self._batch:
                 for effect, chosen in self._by_effect(replicas, target):

@@ -19,7 +19,7 @@ from odradek.log.segments.segment import LogSegment
 Breach = Callable[[LogSegment, LogSegment | None], bool]
 
 
-def delete_old_segments(log: PartitionLog, *, _is_requested: bool = False) -> int:
+def delete_old_segments(log: PartitionLog, *, is_requested: bool = False) -> int:
     """Apply all rules of the topic's policy; returns the number of segments deleted.
 
     With `delete` in `cleanup.policy`: log start offset, `retention.bytes`, `retention.ms`, in this order; otherwise
@@ -32,9 +32,9 @@ def delete_old_segments(log: PartitionLog, *, _is_requested: bool = False) -> in
         if config.delete and not config.remote_storage_enable and log.env.may_expire(log.topic_partition):
             size, age = config.retention_bytes, config.retention_ms
             deleted += _expire(log, config, partial(over_size, log, size), f"retention.bytes={size}")
-            time_of = attrgetter("largest_timestamp") if _is_requested else partial(retained_from_ms, config)
+            time_of = attrgetter("largest_timestamp") if is_requested else partial(retained_from_ms, config)
             by_age = partial(older_than, log, age, time_of)
-            deleted += _expire(log, config, by_age, f"retention.ms={age}", may_spare=not _is_requested)
+            deleted += _expire(log, config, by_age, f"retention.ms={age}", may_spare=not is_requested)
         return deleted
 
 

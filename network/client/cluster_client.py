@@ -170,7 +170,7 @@ class ClusterClient:
             waits=self.waits,
             on_lost_response=on_lost_response,
             spares=spares,
-            _has_left=lambda broker: self.lookout.has_left(broker),
+            has_left=lambda broker: self.lookout.has_left(broker),
         )
         self._any = AnyBroker(addresses, self._pool, clock, self.waits)
         self.lookout: Lookout = Lookout(self._pool, self._any, clock)

@@ -31,7 +31,7 @@ MAX_RESPONSE_BYTES = 256 << 20
 _MAX_CORRELATION_ID = 2147483647
 _IOV_MAX = 64
 _SILENCE_MS, _ASK_AGAIN_MS = 1_000, 100
-"""After how long without progress `_has_left` is first asked, and then how often."""
+"""After how long without progress `has_left` is first asked, and then how often."""
 
 _OnSocket = Callable[[socket.socket], None]
 Dial = Callable[[_OnSocket], tuple[socket.socket, Session | None]]
@@ -77,9 +77,9 @@ class Connection:
         wrap: SocketWrapper | None = None,
         receive_buffer_bytes: int = -1,
         rotation: int = 0,
-        _has_left: Callable[[], bool] | None = None,
+        has_left: Callable[[], bool] | None = None,
     ) -> None:
-        self._has_left = _has_left
+        self._has_left = has_left
         """A silent call fails when this says that the broker has left its cluster. It must not block."""
         self.host = host
         self.port = port

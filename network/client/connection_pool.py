@@ -120,11 +120,11 @@ class ConnectionPool:
         waits: LongWaits | None = None,
         on_lost_response: Callable[[Request], None] | None = None,
         spares: Spares | None = None,
-        _has_left: Callable[[BrokerAddress], bool] = lambda broker: False,
+        has_left: Callable[[BrokerAddress], bool] = lambda broker: False,
     ) -> None:
         self._spares = spares
         self._send_timeout_ms = send_timeout_ms
-        self._has_left = _has_left
+        self._has_left = has_left
         self._on_lost_response = on_lost_response
         self._waits = waits or LongWaits(clock)
         self._open_connection = partial(
@@ -296,7 +296,7 @@ class ConnectionPool:
             return self._has_left(BrokerAddress(history.broker_id, broker.host, broker.port))
 
         connection = self._spare(broker, has_left) or self._open_connection(
-            broker.host, broker.port, connect_timeout_ms=timeout, rotation=rotation, _has_left=has_left
+            broker.host, broker.port, connect_timeout_ms=timeout, rotation=rotation, has_left=has_left
         )
         with self._condition:
             self._busy.add(connection)

@@ -65,9 +65,9 @@ def make_group_coordinator(broker: BrokerContext, share_services: ShareServices 
             broker.clock,
             deletes_topics=broker.config.get_bool("delete.topic.enable"),
         ),
-        _is_blocked=partial(broker.replica_manager.partitions.availability.keeps_writes_away, OFFSETS_TOPIC),
-        _is_free=broker.replica_manager.disks.is_free,
-        _on_load=lambda number: broker.holds.wake(TopicPartition(OFFSETS_TOPIC, number)),
+        is_blocked=partial(broker.replica_manager.partitions.availability.keeps_writes_away, OFFSETS_TOPIC),
+        is_free=broker.replica_manager.disks.is_free,
+        on_load=lambda number: broker.holds.wake(TopicPartition(OFFSETS_TOPIC, number)),
     )
     coordinator.startup()
     return coordinator

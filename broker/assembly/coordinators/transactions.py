@@ -152,7 +152,7 @@ class Transactions:
             clock=broker.clock,
             workers=broker.workers,
             metrics=broker.metrics,
-            _has_several_disks=lambda: broker.replica_manager.disks.has_several,
+            has_several_disks=lambda: broker.replica_manager.disks.has_several,
         )
         self.coordinator = TransactionCoordinator(
             store,

@@ -21,11 +21,11 @@ class GroupAdmin:
         self,
         owned: GroupMetadataManager,
         removal: OffsetRemoval,
-        _is_stuck: Callable[[Group], bool] = lambda group: False,
+        is_stuck: Callable[[Group], bool] = lambda group: False,
     ) -> None:
         self._owned = owned
         self._removal = removal
-        self._is_stuck = _is_stuck
+        self._is_stuck = is_stuck
         """Whether a write that hangs may keep the group's lock."""
 
     def list_groups(

@@ -94,9 +94,9 @@ class GroupCoordinator:
         new_id: Callable[[], str] | None = None,
         share_services: ShareServices | None = None,
         topic_registry: TopicRegistry | None = None,
-        _is_blocked: Callable[[int], bool] = lambda partition: False,
-        _is_free: Callable[[TracedLock], bool] = lambda lock: True,
-        _on_load: Callable[[int], None] = lambda partition: None,
+        is_blocked: Callable[[int], bool] = lambda partition: False,
+        is_free: Callable[[TracedLock], bool] = lambda lock: True,
+        on_load: Callable[[int], None] = lambda partition: None,
     ) -> None:
         """`new_id` makes the unique part of members' ids; a random uuid unless it is given. Without `share_services`
         there is no `share`, and share groups in the log are only listed. Loaded offsets are checked against
@@ -104,11 +104,11 @@ class GroupCoordinator:
         clock, chance, self._scheduler, self._rebalances, self._heartbeats, self._metrics = surroundings
         new_id = new_id or (lambda: str(random_uuid(chance)))
         self.config = config
-        self._on_load = _on_load
+        self._on_load = on_load
         self._lanes = Lanes(self._scheduler)
         self._expiring: set[int] = set()
         """The partitions whose lane has a round of the expiry. Lock-free: one task adds, and each round discards."""
-        self._is_blocked = _is_blocked
+        self._is_blocked = is_blocked
         """Whether the log directory of a partition does not respond."""
         consumer_config = consumer_config or ConsumerGroupConfig()
         meters = GroupMeters(self._metrics)
@@ -148,7 +148,7 @@ class GroupCoordinator:
                 self.owned, writer, topics, self._heartbeats, self._scheduler, clock, meters, share_services
             )
         self.offsets = self._new_offset_service(consumer_config)
-        self.admin = self._new_admin(_is_free)
+        self.admin = self._new_admin(is_free)
         self.departures = self._new_departures(rebalancer, clock)
 
     def _new_departures(self, rebalancer: Rebalancer, clock: Clock) -> Departures | None:

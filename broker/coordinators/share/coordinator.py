@@ -67,7 +67,7 @@ class ShareCoordinator:
         scheduler: Scheduler,
         clock: Clock,
         metrics: Metrics = NULL_METRICS,
-        _is_blocked: Callable[[int], bool] = lambda partition: False,
+        is_blocked: Callable[[int], bool] = lambda partition: False,
     ) -> None:
         self._logs = logs
         self._cluster = cluster
@@ -78,7 +78,7 @@ class ShareCoordinator:
         self.ownership: Ownership[Shard] = Ownership(reloads=True)
         self._metrics = ShareCoordinatorMetrics(NULL_METRICS, lambda: 0)
         self._was_elected = False
-        self._is_blocked = _is_blocked
+        self._is_blocked = is_blocked
         """Whether the log directory of a partition does not respond. A write that hangs keeps its shard's lock."""
 
     # --- operations ---

@@ -114,7 +114,7 @@ class MarkerManager:
         clock: Clock | None = None,
         workers: Workers | None = None,
         metrics: Metrics = NULL_METRICS,
-        _has_several_disks: Callable[[], bool] = lambda: False,
+        has_several_disks: Callable[[], bool] = lambda: False,
     ) -> None:
         self._store = store
         self._leaders = leaders
@@ -130,7 +130,7 @@ class MarkerManager:
         self._pending: dict[int, set[PendingMarkers]] = {}
         self._task: ScheduledTask | None = None
         self._is_running = False
-        self._has_several_disks = _has_several_disks
+        self._has_several_disks = has_several_disks
         metrics.gauge(_GROUP, _TYPE, "UnknownDestinationQueueSize", self._without_leader)
         metrics.gauge(_GROUP, _TYPE, "LogAppendRetryQueueSize", lambda: len(self._unfinished))
 

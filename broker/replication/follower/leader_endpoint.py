@@ -177,7 +177,7 @@ class RemoteLeader:
         receive_buffer_bytes: int,
         wrap: SocketWrapper | None = None,
         *,
-        _openings: Openings | None = None,
+        openings: Openings | None = None,
     ) -> None:
         """`wrap` adds TLS or SASL to each connection."""
         self.node = node
@@ -193,7 +193,7 @@ class RemoteLeader:
         self._timeouts = (connect_timeout_ms, request_timeout_ms)
         self._receive_buffer_bytes = receive_buffer_bytes
         self._wrap = wrap
-        self._openings = _openings
+        self._openings = openings
         self._ids = CorrelationIds()
         self._connection: LeaderConnection | None = None
         self._closed = False

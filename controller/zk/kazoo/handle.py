@@ -72,14 +72,14 @@ class KazooHandle:
         client_options: dict[str, Any] | None = None,
         meters: SessionMeters | None = None,
         socket_path: str | None = None,
-        _on_disconnect: Callable[[], None] = lambda: None,
+        on_disconnect: Callable[[], None] = lambda: None,
     ) -> None:
         self._meters = meters or SessionMeters()
         self._uses_sasl = bool((client_options or {}).get("sasl_options"))
         self._chroot = chroot
         self._handlers = handlers
         self._on_lost = on_lost
-        self._on_disconnect = _on_disconnect
+        self._on_disconnect = on_disconnect
         self._news = news
         self._secure_acls = secure_acls
         self._state_changed = threading.Condition()

@@ -372,7 +372,7 @@ class KazooSession:
             client_options=client_options,
             meters=meters,
             socket_path=self._socket_path,
-            _on_disconnect=self._note_disconnect,
+            on_disconnect=self._note_disconnect,
         )
 
     def _open_handle(self) -> KazooHandle:

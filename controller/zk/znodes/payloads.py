@@ -356,11 +356,7 @@ class PartitionState:
     controller_epoch: int
     recovery_state: int = RECOVERED
     partition_epoch: int = 0
-    _eligibility: Eligibility = field(default=Eligibility(), repr=False)
-
-    @property
-    def eligibility(self) -> Eligibility:
-        return self._eligibility
+    eligibility: Eligibility = field(default=Eligibility(), repr=False)
 
 
 @lru_cache(maxsize=_STATES)

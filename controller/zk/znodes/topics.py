@@ -117,7 +117,7 @@ class TopicZnodes(ZnodeAccess):
         for partition, item in zip(parents, self.read_all([eligibility_path(each) for each in parents]), strict=True):
             if item is not None:
                 state, zxid = states[partition]
-                states[partition] = shared(replace(state, _eligibility=decode_eligibility(item[0], state))), zxid
+                states[partition] = shared(replace(state, eligibility=decode_eligibility(item[0], state))), zxid
         return states
 
     def create_partition_states(

@@ -79,14 +79,14 @@ def as_partitions(client: ClusterClient, topics: Iterable[str]) -> list[TopicPar
 
 
 def committed_offsets(
-    client: ClusterClient, group: str, _is_left_out: Callable[[str], bool] = lambda metadata: False
+    client: ClusterClient, group: str, is_left_out: Callable[[str], bool] = lambda metadata: False
 ) -> dict[TopicPartition, int]:
     """All offsets of a group."""
     try:
         found = group_offsets.fetch_offsets(client, group)
     except ApiError as error:
         raise CommandError(f"{group}: {describe(error.code, None)}") from None
-    wanted = {place: each for place, each in found.items() if each.offset >= 0 and not _is_left_out(each.metadata)}
+    wanted = {place: each for place, each in found.items() if each.offset >= 0 and not is_left_out(each.metadata)}
     return {TopicPartition(*place): each.offset for place, each in wanted.items()}
 
 

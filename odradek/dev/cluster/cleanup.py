@@ -101,7 +101,7 @@ def expire_segments(logs: LogManager, topic: str) -> int | None:
         if logs.cleaner is not None:
             logs.cleaner.manager.abort_and_pause(log.topic_partition)
         try:
-            delete_old_segments(log, _is_requested=True)
+            delete_old_segments(log, is_requested=True)
         finally:
             if logs.cleaner is not None:
                 logs.cleaner.manager.resume(log.topic_partition)

@@ -18,7 +18,7 @@ REPLICAS = (1, 2, 3)
 
 
 def state(leader, isr, eligible=(), unclean_epoch=-1):
-    return PartitionState(leader, 7, isr, 1, _eligibility=Eligibility(eligible, unclean_epoch))
+    return PartitionState(leader, 7, isr, 1, eligibility=Eligibility(eligible, unclean_epoch))
 
 
 def log(end, doubt=Doubt.UNSURE, epoch=1, **more):
@@ -105,7 +105,7 @@ AHEAD = {"acknowledged": {1: LogEnd(2, 50)}}
 
 def elected_after(isr, eligible, reports, min_isr=2, silent=(), unclean=False, restored=False, **more):
     """The leader and the time that it waits; None if there is none without another replica."""
-    now = replace(state(-1, isr), _eligibility=Eligibility(eligible, is_restored=restored))
+    now = replace(state(-1, isr), eligibility=Eligibility(eligible, is_restored=restored))
     for ms in (0, BRIEF_WAIT_MS - 1, BRIEF_WAIT_MS, LONG_MS - 1, LONG_MS, 100 * LONG_MS):
         timing = {"ages_ms": dict.fromkeys(REPLICAS, ms), "open_ms": ms, "long_wait_ms": LONG_MS}
         ballot = Ballot(REPLICAS, now, {*reports, *silent}, reports, min_isr, **timing, **more)
@@ -157,7 +157,7 @@ def test_waits(isr, eligible, reports, more, expected):
 
 
 def test_no_replica_of_a_restored_isr_becomes_eligible():
-    restored = replace(state(-1, (1, 2)), _eligibility=Eligibility(is_restored=True))
+    restored = replace(state(-1, (1, 2)), eligibility=Eligibility(is_restored=True))
     assert with_eligibility(restored, state(-1, (2,)), REPLICAS, 2).eligibility == restored.eligibility
     assert with_eligibility(restored, state(3, (3,)), REPLICAS, 2).eligibility.is_empty
     assert decode_eligibility(encode_eligibility(restored), restored).is_restored

@@ -78,12 +78,12 @@ def test_a_refused_start_holds_up_no_other(zk, monkeypatch, caplog, refused):
 
 def test_all_that_an_election_stores_is_read_again():
     stored = Eligibility((3,), 2, is_stored=True, is_restored=True, is_declared=True, forked_epoch=4, deleted=(1, 30))
-    assert decode_eligibility(encode_eligibility(replace(STATE, _eligibility=stored)), STATE) == stored
+    assert decode_eligibility(encode_eligibility(replace(STATE, eligibility=stored)), STATE) == stored
 
 
 def test_a_missed_start_lasts_for_one_state_and_a_fork_until_all_replicas_are_in_sync():
     waiting = voided(STATE, 4, is_declared=True)
-    chosen = replace(STATE, isr=(1,), _eligibility=replace(waiting.eligibility, forked_epoch=9, deleted=(1, 30)))
+    chosen = replace(STATE, isr=(1,), eligibility=replace(waiting.eligibility, forked_epoch=9, deleted=(1, 30)))
     elected = with_eligibility(waiting, chosen, REPLICAS, 1)
     assert elected.eligibility == Eligibility(forked_epoch=9, deleted=(1, 30))
     grown = with_eligibility(elected, replace(elected, isr=(1, 2)), REPLICAS, 1)

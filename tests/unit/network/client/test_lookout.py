@@ -94,7 +94,7 @@ def unanswered():
 @linux_only("a full queue drops the attempt only there")
 def test_connecting_to_a_broker_that_has_left_ends(unanswered, servers):
     with pytest.raises(ConnectionFailed, match="has left the cluster"):
-        Connection(*unanswered.getsockname(), "test", servers.clock, HOUR_MS, _has_left=lambda: True)
+        Connection(*unanswered.getsockname(), "test", servers.clock, HOUR_MS, has_left=lambda: True)
 
 
 @linux_only("a full queue drops the attempt only there")
@@ -105,7 +105,7 @@ def test_connecting_may_take_longer_than_the_silence(unanswered, servers):
         made_room[:] = made_room or [unanswered.accept()[0].close()]
         return False
 
-    Connection(*unanswered.getsockname(), "test", servers.clock, HOUR_MS, _has_left=has_left).close()
+    Connection(*unanswered.getsockname(), "test", servers.clock, HOUR_MS, has_left=has_left).close()
     assert made_room
 
 
@@ -113,7 +113,7 @@ def test_a_request_that_its_broker_reads_late_arrives_whole(servers):
     request, asked = produce(), []
     request.topic_data[0].partition_data[0].records = bytes(range(256)) * (1 << 17)
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as pool:
-        connection = Connection(*listener.getsockname(), "t", servers.clock, _has_left=lambda: asked.append(1))
+        connection = Connection(*listener.getsockname(), "t", servers.clock, has_left=lambda: asked.append(1))
         with connection, listener.accept()[0] as peer, peer.makefile("rb") as stream:
             sending = pool.submit(connection.send_request, request, 9)
             eventually(lambda: asked)
