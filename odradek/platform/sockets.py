@@ -6,6 +6,7 @@ import selectors
 import socket
 import sys
 from collections.abc import Coroutine, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 __all__ = ["REUSE_ADDRESS", "Selector", "connect", "limit_silence", "refuse_quickly", "run_loop", "send_joined"]
@@ -41,7 +42,8 @@ def limit_silence(sock: socket.socket, seconds: int) -> None:
         "TCP_USER_TIMEOUT": seconds * 1000,
     }
     for name in values.keys() & vars(socket).keys():
-        sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), values[name])
+        with suppress(OSError):  # Python names options that Wine and some sandboxes refuse
+            sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), values[name])
 
 
 def send_joined(sock: socket.socket, parts: Sequence[bytes | bytearray | memoryview]) -> int:
