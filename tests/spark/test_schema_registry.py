@@ -22,9 +22,9 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from pyspark.sql import Observation
 
 from odradek.schemas.errors import UnknownSchemaError
+from odradek.schemas.protobuf.schema import compile_schema
 from odradek.schemas.registry.client import PROTOBUF, HttpRegistry, Schema
 from odradek.spark_jobs.schemas import METRICS, from_schema_registry
-from odradek.spark_jobs.schemas.protobuf.decoder import _compile
 from tests.spark.apicurio import apicurio
 from tests.spark.topics import in_order, make_topic, reader
 from tests.support.cluster import Cluster
@@ -205,7 +205,7 @@ def test_protobuf_finds_its_message(spark: Any, cluster: Cluster, registry: str)
     from google.protobuf import message_factory
 
     topic = make_topic(cluster, 1)
-    file = _compile(Schema(0, PROTOBUF, PROTO))
+    file = compile_schema(Schema(0, PROTOBUF, PROTO))
     click, other = (
         message_factory.GetMessageClass(file.pool.FindMessageTypeByName(f"shop.{name}"))
         for name in ("Outer.Click", "Other")

@@ -246,7 +246,7 @@ def test_protobuf_becomes_the_readers_form() -> None:
     from google.protobuf import message_factory
 
     made = [
-        message_factory.GetMessageClass(protobuf._compile(PROTO_SCHEMAS[n]).pool.FindMessageTypeByName("p.M"))
+        message_factory.GetMessageClass(protobuf.compile_schema(PROTO_SCHEMAS[n]).pool.FindMessageTypeByName("p.M"))
         for n in (1, 2)
     ]
     new = made[1](id=5, page="", more=[{"x": [1, 2]}], parts={"k": {"x": [3]}}, big=2**63, raw=b"r", color=1)
