@@ -39,7 +39,7 @@ size = ODRADEK_TEST_SIZE=$(or $(ODRADEK_TEST_SIZE),$(1))
 # Runs two commands side by side, and fails if one of them does.
 beside = $(1) & $(2); status=$$?; wait $$! || status=1; exit $$status
 # The code for Windows is checked apart, with a cache of its own.
-MYPY := $(BIN)/mypy && $(BIN)/mypy --platform win32 --cache-dir .mypy_cache/win32 -p odradek.platform
+MYPY := $(BIN)/mypy && $(BIN)/mypy --platform win32 --follow-imports silent --cache-dir .mypy_cache/win32 -p odradek.platform
 # Runs tests beside mypy, whose output appears only if it fails. The last line has the result of both.
 beside_mypy = @failed=; { $(MYPY); } >$(VENV)/mypy.log 2>&1 & $(1) || failed=pytest; \
 	wait $$! || { cat $(VENV)/mypy.log; failed="mypy$${failed:+ and $$failed}"; }; \

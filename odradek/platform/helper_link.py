@@ -9,6 +9,7 @@ import json
 import math
 import socket
 import struct
+import sys
 from contextlib import suppress
 from dataclasses import fields
 from functools import cache
@@ -59,7 +60,7 @@ class Link:
     def write(self, message: Message, deadline_ms: float = math.inf) -> None:
         text = _to_json(message.value).encode()
         frame = _HEAD.pack(len(text), len(message.data), self._time_left(deadline_ms)) + text + message.data
-        if message.fd is not None:
+        if sys.platform != "win32" and message.fd is not None:
             frame = frame[socket.send_fds(self._socket, [frame], [message.fd]) :]
         if frame:
             self._socket.sendall(frame)
@@ -72,7 +73,7 @@ class Link:
         Raises ValueError if the bytes are no message, or if its JSON or its data is larger than `max_bytes`.
         """
         frame, fds = bytearray(), list[int]()
-        if takes_fd:
+        if sys.platform != "win32" and takes_fd:
             self._time_left(deadline_ms)
             first, fds, _, _ = socket.recv_fds(self._socket, _READ_BYTES, 1, getattr(socket, "MSG_CMSG_CLOEXEC", 0))
             frame += first
