@@ -35,6 +35,7 @@ from tests.support.zookeeper_proxies import LostAnswers
 from tests.support.zookeeper_servers import zookeeper_server
 
 SETTINGS = {
+    "log.retention.hours": "168",  # a retention that is set goes by the records' timestamps
     "log.retention.check.interval.ms": "100",
     "log.initial.task.delay.ms": "0",
     "log.cleaner.backoff.ms": "100",
@@ -69,7 +70,7 @@ def controller_of(cluster):
 
 
 def write_old(broker, topic):
-    """A record that the default retention of a week deletes."""
+    """A record that the broker's retention of a week deletes."""
     old = wire.batch([b"old"], timestamps=[wire.now_ms() - MONTH_MS])
     eventually(lambda: not wire.produce(broker, topic, old).error_code)
 
