@@ -170,7 +170,8 @@ def register(state: State, subject: str, schema: Schema, wanted: Wanted) -> Chan
     if max(schema_id, number) > MAX_INT:
         raise RestError(Code.NOT_PERMITTED, f"No id or version above {MAX_INT} can be assigned")
     new = Version(subject, number, schema_id, schema, schema.guid())
-    return Change([version_record(new)], new.fields())
+    raised = {context: schema_id} if schema_id > state.highest_ids.get(context, 0) else None
+    return Change([version_record(new)], new.fields(), raised)
 
 
 def delete_version(state: State, subject: str, number: int, *, permanent: bool) -> Change:

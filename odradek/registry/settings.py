@@ -41,6 +41,8 @@ class Change(NamedTuple):
 
     records: list[Record]
     response: Any
+    highest_ids: dict[str, int] | None = None
+    """By context, if the records raise one."""
 
 
 def config_of(state: State, scope: str) -> Json:

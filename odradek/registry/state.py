@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any, TypeVar
 
 from odradek.network.inputs.json_text import parse_json
@@ -22,7 +22,7 @@ _KNOWN = (
 
 
 class State:
-    """Only `apply` changes it. Not thread-safe."""
+    """Only `apply` and `reserve` change it. Not thread-safe."""
 
     def __init__(self) -> None:
         self.subjects: dict[str, dict[int, Version]] = {}
@@ -78,6 +78,11 @@ class State:
             for context, highest in self.highest_ids.items()
             if highest > self._recorded_ids.get(context, 0) and not self.with_id(context, highest)
         ]
+
+    def reserve(self, ids: Mapping[str, int]) -> None:
+        """Never assign these ids or lower ones, by context."""
+        for each in ids.items():
+            self._reserve(*each)
 
     def apply(self, offset: int, raw_key: bytes | None, raw_value: bytes | None) -> None:
         """Take the next record. One of an unknown type is ignored, and a malformed one is logged and skipped."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Executor
 from typing import Any, TypeVar
 
@@ -21,6 +21,7 @@ from odradek.client.routing import is_retriable
 from odradek.client.transaction import Transaction, TransactionError, TransactionFencedError
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.registry.errors import Code, RestError
+from odradek.registry.highest_ids import HighestIds
 from odradek.registry.records import Record, Writer, writer_record
 from odradek.registry.settings import Change
 from odradek.registry.state import State
@@ -66,20 +67,21 @@ def transactional_id(topic: str) -> str:
 class Epoch:
     """One epoch of the transactional id. Every call blocks. After an error, only a new epoch may write."""
 
-    def __init__(self, topic: SchemasTopic) -> None:
+    def __init__(self, topic: SchemasTopic, ids: HighestIds) -> None:
         client = topic.client
-        self._topic = topic
+        self._topic, self._ids = topic, ids
         self._transaction = Transaction(client, client.clock, transactional_id(topic.partition.topic), _STEP_TIMEOUT_MS)
         self._transaction.begin(_TRANSACTION_TIMEOUT_MS)
         self._producer = Producer(client, client.clock, _SETTINGS, self._transaction, on_stored=self._on_stored)
         self._end: int | None = None
 
-    def commit(self, records: Sequence[Record]) -> int:
+    def commit(self, records: Sequence[Record], highest_ids: Mapping[str, int] | None = None) -> int:
         """Write all records or none. Returns an offset that a reader of committed records reaches only after them."""
         topic, now = self._topic, self._topic.client.clock.wall_ms()
         try:
             with contextlib.closing(self._producer):
                 self._producer.send(topic.partition, [Batch.of([(now, key, value, ()) for key, value in records])])
+                self._ids.send(self._producer, highest_ids or {})
                 self._producer.flush()
             topic.check_identity()
             end = self._end or topic.high_watermark(_STEP_TIMEOUT_MS)
@@ -93,9 +95,10 @@ class Epoch:
             raise UncertainCommitError(f"the commit was not acknowledged: {error}") from error
         return end
 
-    def _on_stored(self, _: object, batch: Batch, offset: int) -> None:
+    def _on_stored(self, partition: object, batch: Batch, offset: int) -> None:
         """A broker that recognizes a retried batch may not report its offset."""
-        self._end = offset + batch.count if offset >= 0 else None
+        if partition == self._topic.partition:
+            self._end = offset + batch.count if offset >= 0 else None
 
 
 class Store:
@@ -110,6 +113,7 @@ class Store:
         """Why a write would not last, at the latest check of the topic's cleanup.policy."""
         self._is_readable = True
         self._topic = topic
+        self._ids = HighestIds(topic, _SETTINGS)
         self._watching = threads("policy", 1)
         self._reading, self._writing, self._asking = (threads(name, 1) for name in ("reader", "writer", "offsets"))
         self._position = 0
@@ -138,7 +142,7 @@ class Store:
 
     async def follow(self) -> None:
         """Apply new records until the topic is lost."""
-        watching = asyncio.create_task(self._watch_policy())
+        watching, saving = asyncio.create_task(self._watch_policy()), asyncio.create_task(self._save_ids())
         try:
             while self.lost is None:
                 try:
@@ -152,6 +156,8 @@ class Store:
                     await asyncio.sleep(_READ_BACKOFF_S)
         finally:
             watching.cancel()
+            saving.cancel()
+            self._ids.close()
 
     async def catch_up(self) -> None:
         """Return when every write that was acknowledged before this call has been applied. Raises RestError.
@@ -179,8 +185,9 @@ class Store:
             if self.is_writer or self.state.writer is not replaced:
                 return
             self._epoch = None
-            epoch = await self._write(Epoch, self._topic)
+            epoch = await self._write(Epoch, self._topic, self._ids)
             await self._commit(epoch, [writer_record(self.me)])
+            self.state.reserve(await self._write(self._ids.merge, dict(self.state.highest_ids)))
             if unrecorded := self.state.unrecorded_ids():
                 await self._commit(epoch, unrecorded)
             self._epoch = epoch
@@ -200,14 +207,24 @@ class Store:
             change = decide()
             if change.records:
                 try:
-                    await self._commit(epoch, change.records)
+                    await self._commit(epoch, change.records, change.highest_ids)
                 except BaseException:  # also a cancellation: the state may lack this transaction
                     self._epoch = None
                     raise
             return change.response
 
-    async def _commit(self, epoch: Epoch, records: Sequence[Record]) -> None:
-        await self._reach(await self._write(epoch.commit, records))
+    async def _commit(
+        self, epoch: Epoch, records: Sequence[Record], highest_ids: Mapping[str, int] | None = None
+    ) -> None:
+        await self._reach(await self._write(epoch.commit, records, highest_ids))
+
+    async def _save_ids(self) -> None:
+        """Another registry may have assigned the loaded ids, and no write may ever come. Reads do not wait for this."""
+        if self.state.highest_ids:
+            try:
+                await _on(self._writing, self._ids.merge, dict(self.state.highest_ids))
+            except FAILURES as error:
+                logger.warning("cannot save the highest ids before the next write: %s", error)
 
     async def _write(self, call: Callable[..., T], *arguments: Any) -> T:
         self._check_topic()

@@ -15,8 +15,7 @@ from odradek.client.placement.machines import machine_count
 from odradek.client.routing import is_retriable
 from odradek.log.config import MAX_INT64
 from odradek.log.records.batch import CONTROL_MASK, TRANSACTIONAL_MASK, Buffer
-from odradek.log.records.scan.bulk import scans
-from odradek.log.records.scan.python_bulk import VALUES
+from odradek.log.records.scan.bulk import VALUES, scans
 from odradek.log.records.visibility import is_hidden
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -48,6 +47,8 @@ class SchemasTopic:
     def __init__(self, client: ClusterClient, name: str) -> None:
         self.client = client
         self.partition = TopicPartition(name, 0)
+        self.replication_factor: int | None = None
+        """What `open` was given."""
         self._topic_id = b""
         self._position = 0
         self._closed = False
@@ -55,7 +56,7 @@ class SchemasTopic:
 
     def open(self, replication_factor: int | None) -> int:
         """Create the topic if it is missing, and return its first offset. Raises CommandError, ApiError, OSError."""
-        client, name = self.client, self.partition.topic
+        client, name, self.replication_factor = self.client, self.partition.topic, replication_factor
         known = described_topics(client, client.clock, [name], client.request_timeout_ms).get(name)
         if known is None or known.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             asked = replicas = replication_factor or min(_REPLICAS, machine_count(client))

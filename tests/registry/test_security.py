@@ -20,7 +20,7 @@ LITERAL, PREFIXED, DENY, ALLOW = 3, 4, 2, 3
 READ, WRITE, CREATE, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS = 3, 4, 5, 6, 8, 10, 11
 USERS = {name: f"{name}-secret" for name in ("admin", "service", "producer", "consumer", "owner", "nobody")}
 ACLS = [
-    # What docs/registry/security.md grants to the registry itself.
+    # The least with which the registry works: it has no access to `_schemas-highest-ids`.
     *(("service", each, TOPIC, "_schemas", LITERAL, ALLOW) for each in (CREATE, READ, WRITE, DESCRIBE_CONFIGS)),
     ("service", WRITE, TRANSACTIONAL_ID, "odradek-registry-_schemas", LITERAL, ALLOW),
     ("producer", WRITE, TOPIC, "shop.", PREFIXED, ALLOW),

@@ -10,9 +10,11 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from odradek.client.admin.configs import TOPIC_RESOURCE, alter_configs
+from odradek.client.producer import ProducerSettings
 from odradek.dev.children.child import free_ports
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.registry.errors import RestError
+from odradek.registry.highest_ids import SUFFIX, HighestIds
 from odradek.registry.records import Record, Writer
 from odradek.registry.settings import Change
 from odradek.registry.store import FAILURES, Epoch, Store
@@ -81,6 +83,38 @@ def test_a_recreated_topic_ends_writes_but_not_reads(cluster, topic, make_regist
     assert make_registry().start().get("/subjects") == []
 
 
+def test_no_id_is_assigned_again_after_the_topic_was_deleted(cluster, topic, make_registry):
+    registry = make_registry().start()
+    assert [registry.register(name, avro(name[-1])) for name in ("a", "b", ":.eu:c")] == [1, 2, 1]
+    registry.kill()
+    cluster.delete_topic(topic)
+    registry.start()
+    assert [registry.register(name, avro(name[-1])) for name in ("d", ":.eu:e", ":.us:f")] == [3, 2, 1]
+    registry.ok("PUT", "/mode/a", {"mode": "IMPORT"})
+    assert registry.register("a", avro("a"), id=1, version=1) == 1
+
+
+def test_the_ids_of_a_topic_that_was_only_loaded_outlive_it(cluster, topic, make_registry):
+    fill(cluster, topic, REDPANDA)
+    registry = make_registry().start()
+    with cluster.client() as client:
+        eventually(lambda: SchemasTopic(client, topic + SUFFIX).committed_end(1000), ignoring=FAILURES)
+    registry.kill()
+    cluster.delete_topic(topic)
+    assert registry.start().register("a", '"float"') == 5
+
+
+def test_a_deleted_topic_of_highest_ids_is_written_again(cluster, topic, make_registry):
+    registry = make_registry().start()
+    assert registry.register("a", avro("a")) == 1
+    cluster.delete_topic(topic + SUFFIX)
+    assert registry.try_register("b", avro("b")).code == 50001
+    assert registry.register("b", avro("b")) == 2
+    registry.kill()
+    cluster.delete_topic(topic)
+    assert registry.start().register("c", avro("c")) == 3
+
+
 def test_a_killed_instance_returns_with_everything_and_writes_again(make_registry):
     registry = make_registry(port=free_ports(1)[0]).start()
     assert [registry.register(name, avro(name)) for name in ("kept", "erased")] == [1, 2]
@@ -96,9 +130,10 @@ def test_the_brokers_refuse_a_former_epoch(cluster, topic):
     with cluster.client() as client:
         log = SchemasTopic(client, topic)
         log.open(None)
-        former = Epoch(log)
+        ids = HighestIds(log, ProducerSettings())
+        former = Epoch(log, ids)
         former.commit([Record(b"first", b"")])
-        current = Epoch(log)
+        current = Epoch(log, ids)
         with pytest.raises(FAILURES, match=r"PRODUCER_FENCED|INVALID_PRODUCER_EPOCH"):
             former.commit([Record(b"fenced", b"")])
         end, position, keys = current.commit([Record(b"second", b"")]), 0, []
