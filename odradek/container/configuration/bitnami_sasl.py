@@ -13,9 +13,10 @@ from odradek.network.client.mechanisms import LOGIN_MODULES
 from odradek.network.inputs.text_files import SLASHES
 from odradek.network.sasl.jaas import JaasError, format_module
 from odradek.network.sasl.java_options import JaasFile
+from odradek.network.sasl.nonces import new_nonce
 from odradek.timer.plurals import counted
 
-_DEFAULT_USER, _DEFAULT_PASSWORD = "user", "bitnami"
+_DEFAULT_USER = "user"
 _MECHANISMS = "sasl.enabled.mechanisms"
 _INTER_BROKER_MECHANISM = "sasl.mechanism.inter.broker.protocol"
 _GENERATED = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
@@ -37,8 +38,11 @@ def secure_listeners(plan: Plan) -> None:
     jaas = _jaas_file(plan)
     contexts = {name: jaas.context(f"{name.lower()}.KafkaServer", "KafkaServer") for name in secured}
     has_own_jaas = any(contexts.values()) or any(key.endswith(".sasl.jaas.config") for key in plan.settings)
-    # The default user is not added to users that are configured in another way.
-    clients = _clients(plan) if has_clients or not has_own_jaas else {}
+    clients = _clients(plan) if has_clients else {}
+    if not has_clients and not has_own_jaas:
+        plan.notes.append(
+            "KAFKA_CLIENT_PASSWORDS is not set, so no client user is created; there is no default password"
+        )
     for listener, context in contexts.items():
         if context is None:
             _add_jaas(plan, listener, clients)
@@ -48,7 +52,7 @@ def secure_listeners(plan: Plan) -> None:
     if any(each.startswith("SCRAM") for listener in secured for each in _mechanisms(plan, listener)):
         plan.scram_users = clients | plan.scram_users
         if plan.variable("KAFKA_INTER_BROKER_PASSWORD") and plan.settings[_INTER_BROKER_MECHANISM].startswith("SCRAM"):
-            plan.scram_users |= [_inter_broker(plan)]
+            plan.scram_users |= [_inter_broker(plan, clients)]
     for user, password in plan.scram_users.items():
         if config_providers.has_placeholder(password):
             raise RefusedError(f"the SCRAM password of {user} cannot be a placeholder; use a _FILE variable")
@@ -71,8 +75,7 @@ def _mechanisms(plan: Plan, listener: str) -> list[str]:
 def _password(plan: Plan, *variables: str) -> str:
     if given := next(filter(None, map(plan.variable, variables)), None):
         return given
-    plan.notes.append(f"{variables[-1]} is not set: the Bitnami image's publicly known default password is accepted")
-    return _DEFAULT_PASSWORD
+    raise RefusedError(f"set {variables[-1]}: the Bitnami image's default password is publicly known, and is not used")
 
 
 def _clients(plan: Plan) -> dict[str, str]:
@@ -90,8 +93,14 @@ def _words(text: str) -> list[str]:
     return re.findall(r"[^,;\s]+", text)
 
 
-def _inter_broker(plan: Plan) -> tuple[str, str]:
-    return plan.variable("KAFKA_INTER_BROKER_USER", _DEFAULT_USER), _password(plan, "KAFKA_INTER_BROKER_PASSWORD")
+def _inter_broker(plan: Plan, clients: dict[str, str]) -> tuple[str, str]:
+    user, variable = plan.variable("KAFKA_INTER_BROKER_USER", _DEFAULT_USER), "KAFKA_INTER_BROKER_PASSWORD"
+    if not plan.variable(variable):
+        if user in clients:
+            return user, clients[user]
+        if plan.embedded and plan.settings[_INTER_BROKER_MECHANISM].strip() == "PLAIN":
+            return user, new_nonce()  # no other broker must know it, and it is not stored
+    return user, _password(plan, variable)
 
 
 def _add_jaas(plan: Plan, listener: str, clients: dict[str, str]) -> None:
@@ -101,7 +110,7 @@ def _add_jaas(plan: Plan, listener: str, clients: dict[str, str]) -> None:
             continue
         users, options = dict(clients), {}
         if listener == listeners.inter_broker(plan) and mechanism == plan.settings[_INTER_BROKER_MECHANISM].strip():
-            user, password = _inter_broker(plan)
+            user, password = _inter_broker(plan, clients)
             users[user], options = password, {"username": user, "password": password}
             if mechanism != "PLAIN":
                 plan.scram_users[user] = password

@@ -62,6 +62,7 @@ def test_the_stricter_client_authentication_wins(container, stores, variable, ke
 
 def test_client_authentication_of_one_listener(container, stores):
     given = TLS | {"KAFKA_CFG_LISTENERS": "SASL_SSL://:9093", "KAFKA_TLS_SASL_SSL_CLIENT_AUTH": "required"}
+    given["KAFKA_INTER_BROKER_PASSWORD"] = "p"
     assert container.plan(**given).settings["listener.name.sasl_ssl.ssl.client.auth"] == "required"
 
 
@@ -80,10 +81,25 @@ def test_the_inter_broker_user_exists_only_on_its_listener(container):
     assert not [note for note in plan.notes if "default password" in note or "s3cret" in note]
 
 
-def test_the_default_password_is_announced(container):
-    plan = container.plan(**SASL, KAFKA_CFG_SASL_ENABLED_MECHANISMS="PLAIN")
-    assert (plain_options(plan, "client"), plan.scram_users) == ({"user_user": "bitnami"}, {})
-    assert len([note for note in plan.notes if "default password" in note]) == 2
+def test_there_is_no_default_password(container):
+    with pytest.raises(RefusedError, match="set KAFKA_INTER_BROKER_PASSWORD"):
+        container.plan(**SASL, **ANN)
+    given = SASL | {"KAFKA_INTER_BROKER_PASSWORD": "p"}
+    with pytest.raises(RefusedError, match="set KAFKA_CLIENT_PASSWORDS"):
+        container.plan(**given, KAFKA_CLIENT_USERS="ann")
+    plan = container.plan(**given)
+    assert (plain_options(plan, "client"), plan.scram_users) == ({}, {})
+    assert any("no client user" in note for note in plan.notes)
+    assert plain_options(container.plan(**given, KAFKA_CLIENT_PASSWORDS="bitnami"), "client") == {
+        "user_user": "bitnami"
+    }
+
+
+def test_brokers_need_no_password_of_their_own_as_a_client_user_or_alone(container):
+    assert plain_options(container.plan(**SASL, KAFKA_CLIENT_PASSWORDS="s3cret"), "internal")["password"] == "s3cret"
+    alone = {name: value for name, value in SASL.items() if name not in BITNAMI} | ANN
+    first, second = (plain_options(container.plan(**alone), "internal") for _ in range(2))
+    assert first["password"] == first["user_user"] != second["password"]
 
 
 def test_no_default_user_is_added_to_a_jaas_file(container):
@@ -183,7 +199,9 @@ def test_refusals_name_the_cause_and_no_secret(container, given, cause):
 
 def test_a_placeholder_never_becomes_a_scram_password(container):
     with pytest.raises(RefusedError, match="SCRAM password of ann cannot be a placeholder"):
-        container.plan(**SASL, KAFKA_CLIENT_USERS="ann", KAFKA_CLIENT_PASSWORDS="${env:PASSWORD}")
+        container.plan(
+            **SASL, KAFKA_INTER_BROKER_PASSWORD="p", KAFKA_CLIENT_USERS="ann", KAFKA_CLIENT_PASSWORDS="${env:PASSWORD}"
+        )
 
 
 @pytest.mark.parametrize("prefix", ["KAFKA_", "KAFKA_CFG_"])
