@@ -1,16 +1,7 @@
 # On top of docker-compose.yml: Prometheus and Grafana with a dashboard. `make cluster-monitoring`, then localhost:3000.
-# With docker-compose.secure.yml, it opens the brokers' HTTP port again.
-
-x-http: &http
-  environment:
-    # The image applies variables in sorted order, so lower case overrides the secure overlay whichever file is last.
-    KAFKA_odradek_http_host: 0.0.0.0
+# They have no login, so the secure cluster has docker-compose.secure-monitoring.yml instead.
 
 services:
-  broker-0: *http
-  broker-1: *http
-  broker-2: *http
-
   prometheus:
     image: ${PROMETHEUS_IMAGE}
     restart: unless-stopped

@@ -19,6 +19,7 @@ x-broker: &broker
 
 x-settings: &settings
   KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: INTERNAL:SASL_SSL,EXTERNAL:SASL_SSL
+  KAFKA_OPTS: -Djava.security.auth.login.config=/security/zookeeper.jaas
   # The HTTP port has no TLS, and its metrics need no login, so it stays inside the container.
   KAFKA_ODRADEK_HTTP_HOST: 127.0.0.1
   KAFKA_ODRADEK_CONSOLE_ACCESS: "off"
@@ -43,6 +44,33 @@ services:
       - --host-bootstrap=127.0.0.1:${PORT_0},127.0.0.1:${PORT_1},127.0.0.1:${PORT_2}
       - --host-directory=${SECURITY_DIRECTORY}
     volumes: ["security:/security"]
+
+  # ZooKeeper runs as another user than the brokers, and must not get their keys.
+  zookeeper-login:
+    image: ${ODRADEK_IMAGE}-secure:${ODRADEK_VERSION}
+    pull_policy: never
+    restart: "no"
+    user: "0"
+    network_mode: none
+    entrypoint: [install, --mode=644, --target-directory=/login, /security/zookeeper.jaas]
+    volumes: ["security:/security:ro", "zookeeper-login:/login"]
+    depends_on:
+      certificates:
+        condition: service_completed_successfully
+
+  # It stores the users and ACLs. Every container on the network can reach it, and on Linux every user of the host.
+  zookeeper:
+    environment:
+      JAVA_TOOL_OPTIONS: >-
+        -Djava.security.auth.login.config=/login/zookeeper.jaas
+        -Dzookeeper.authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider
+        -Dzookeeper.sessionRequireClientSASLAuth=true
+      # Its HTTP server does not ask for that login.
+      ZOO_ADMINSERVER_ENABLED: "false"
+    volumes: ["zookeeper-login:/login:ro"]
+    depends_on:
+      zookeeper-login:
+        condition: service_completed_successfully
 
   broker-0:
     <<: *broker
@@ -94,3 +122,6 @@ services:
       HEALTH_URL: https://127.0.0.1:8081/health
       SSL_CERT_FILE: /security/ca.pem
     volumes: ["security:/security:ro"]
+
+volumes:
+  zookeeper-login: {}

@@ -18,9 +18,11 @@ from odradek.dev.cluster.users import make_missing
 from odradek.dev.private_files import write_private
 from odradek.dev.security.client_access import ClientFiles
 from odradek.dev.security.settings import BROKER, DevSecurity, prepare
+from odradek.dev.security.zookeeper_login import write_jaas
 from odradek.log.files.properties_text import format_properties
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
+from odradek.network.sasl.nonces import new_nonce
 from odradek.platform import deny_others
 from odradek.timer.clock import SystemClock
 
@@ -53,9 +55,15 @@ def files(root: Path, host_bootstrap: str, host_directory: str) -> None:
     security.files(BROKER).write(security.access(BROKER, _INSIDE))
     authority = Authority(security.directory / "authority.pem", security.directory / "ca.pem", SystemClock().wall_ms())
     authority.provide(security.directory / "registry.pem", "registry")
+    if not (jaas := security.directory / "zookeeper.jaas").exists():  # a running ZooKeeper keeps its password
+        write_jaas(jaas)
     host = security.directory / "host"
     host.mkdir(mode=0o700, exist_ok=True)
     shutil.copy(security.directory / "ca.pem", host)
+    password = security.directory / "metrics.password"
+    if not password.exists():
+        write_private(password, new_nonce().encode())
+    shutil.copy(password, host)
     there = replace(security, directory=Path(host_directory))
     for name in security.names:
         ClientFiles(host, name).write(there.access(name, host_bootstrap))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import subprocess
+import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -20,6 +21,7 @@ from odradek.dev.children.child import ManagedProcess, free_ports
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from tests.support.cluster import CLOCK, ROOT, Cluster, running_cluster
+from tests.support.compose import services
 from tests.support.kafka4 import KAFKA4
 from tests.support.prerequisites import require
 from tests.support.registry import running_registry
@@ -190,13 +192,13 @@ def test_compose_takes_the_files(tmp_path: Path) -> None:
     environment = dict(
         line.split("=", 1) for line in (DOCKER / ".env").read_text().splitlines() if line and line[0] != "#"
     )
-    services = yaml.safe_load((DOCKER / "docker-compose.monitoring.yml").read_text())["services"]
+    found = yaml.safe_load((DOCKER / "docker-compose.monitoring.yml").read_text())["services"]
     for name in ("prometheus", "grafana"):
-        assert services[name]["image"].strip("${}") in environment
-        for volume in services[name]["volumes"]:
+        assert found[name]["image"].strip("${}") in environment
+        for volume in found[name]["volumes"]:
             source = volume.split(":")[0]
             assert not source.startswith(".") or (DOCKER / source).exists()
-        [port] = services[name]["ports"]
+        [port] = found[name]["ports"]
         assert port.startswith("127.0.0.1:")
 
 
@@ -223,3 +225,29 @@ def test_damage_has_an_alert_when_it_is_found_and_one_when_it_stays(tmp_path: Pa
     command = [require("promtool", "prometheus"), "test", "rules", str(file)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_the_secure_clusters_metrics_need_its_password(tmp_path: Path) -> None:
+    arguments = ["files", f"--root={tmp_path}", "--host-bootstrap=127.0.0.1:9092", "--host-directory=/there"]
+    passwords = set()
+    for _ in range(2):
+        subprocess.run([sys.executable, "-m", "odradek.dev.compose", *arguments], check=True, timeout=60)
+        passwords |= {file.read_text() for file in tmp_path.glob("security/**/metrics.password")}
+    (password,) = passwords
+    assert len(password) > 20
+    assert (tmp_path / "security/host/metrics.password").stat().st_mode & 0o077 == 0
+
+    assert services("docker-compose.monitoring.yml").keys() == {"prometheus", "grafana"}  # it opens no broker's port
+    secure = services("docker-compose.secure-monitoring.yml")
+    for number in range(3):
+        assert (
+            secure[f"broker-{number}"]["environment"]["KAFKA_ODRADEK_HTTP_PASSWORD_FILE"]
+            == "/security/metrics.password"
+        )
+    assert "--web.listen-address=127.0.0.1:9090" in secure["secure-prometheus"]["command"]
+    assert not [name for name in secure["secure-grafana"]["environment"] if "ANONYMOUS" in name]
+
+    config = (MONITORING / "prometheus-secure.yml").read_text().replace("/monitoring/", f"{tmp_path}/security/")
+    (tmp_path / "prometheus.yml").write_text(config.replace("alerts.yml", str(MONITORING / "alerts.yml")))
+    command = [require("promtool", "prometheus"), "check", "config", tmp_path / "prometheus.yml"]
+    subprocess.run(command, check=True, timeout=60)

@@ -90,8 +90,9 @@ def initial_acls(users: Iterable[str] = USERS) -> list[AclCreation]:
 
 
 def registry_denials() -> list[AclCreation]:
-    """Only super users may touch the registry's topic or fence its writer: a record there can erase any schema."""
-    resources = (ResourceType.TOPIC, "_schemas"), (ResourceType.TRANSACTIONAL_ID, "odradek-registry-_schemas")
+    """Only super users may touch the registry's topics or fence its writer: a record there can erase any schema."""
+    resources = [(ResourceType.TOPIC, name) for name in ("_schemas", "_schemas-highest-ids")]
+    resources.append((ResourceType.TRANSACTIONAL_ID, "odradek-registry-_schemas"))
     return [
         AclCreation(
             resource_type=resource,

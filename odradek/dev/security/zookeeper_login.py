@@ -11,6 +11,19 @@ from odradek.network.sasl.jaas import format_module
 from odradek.network.sasl.nonces import new_nonce
 
 _MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule"
+SERVER_OPTIONS = (
+    "-Dzookeeper.authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
+    "-Dzookeeper.sessionRequireClientSASLAuth=true",
+)
+"""Apache ZooKeeper accepts every digest login, so it has to demand SASL."""
+
+
+def write_jaas(path: Path) -> None:
+    """One file for Apache ZooKeeper and the brokers, with a new password."""
+    password = new_nonce()
+    server = format_module(_MODULE, {"user_broker": password})
+    client = format_module(_MODULE, {"username": "broker", "password": password})
+    write_private(path, f"Server {{ {server} }};\nClient {{ {client} }};\n".encode())
 
 
 class ZooKeeperLogin:
@@ -28,15 +41,7 @@ class ZooKeeperLogin:
         self.broker_settings = {"odradek.zookeeper.password": password}
 
     def close_apache(self, jaas_file: Path) -> None:
-        """Apache ZooKeeper accepts every digest login, so it has to demand SASL."""
-        password = new_nonce()
-        server = format_module(_MODULE, {"user_broker": password})
-        client = format_module(_MODULE, {"username": "broker", "password": password})
-        write_private(jaas_file, f"Server {{ {server} }};\nClient {{ {client} }};\n".encode())
+        write_jaas(jaas_file)
         name = "-Djava.security.auth.login.config"
-        self.java_options = [
-            f"{name}={jaas_file}",
-            "-Dzookeeper.authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
-            "-Dzookeeper.sessionRequireClientSASLAuth=true",
-        ]
+        self.java_options = [f"{name}={jaas_file}", *SERVER_OPTIONS]
         self.broker_environment = {"KAFKA_OPTS": f'{os.environ.get("KAFKA_OPTS", "")} {name}="{jaas_file}"'}
