@@ -1,12 +1,12 @@
 # make run           a three-broker cluster, used once by a real client, and stopped again
 # make example       examples/orders: a producer, a service and a Spark job that survive a broker's death; needs Java 17
-# make bench         figures beside Apache Kafka's, about 20 minutes on a quiet machine: build/bench/index.html; FORM=--quick in two
+# make bench         figures beside Apache Kafka's, about 15 minutes on a quiet machine: build/bench/index.html; FORM=--quick in one
 # make up            the same cluster in the foreground until Ctrl-C
 # make test          lint, types and the tests that need only Python, in four processes (WORKERS=4)
 # make test-changed  lint, types and the tests that cover the files changed since a commit (SINCE=HEAD); names the long suites
 # make test-system   the rest of CI: the wheel, an upgrade, a mixed cluster, the browser; .ci/install has what they need
 # make test WITH=system     both in one run, as in CI
-# make test-fallback the unit tests of records and appends without the C module
+# make test-fallback the unit tests of records and appends with the loops uncompiled
 # make test-long     all other tests, suite by suite; SUITE='mixed spark' selects some
 # make contract      the tests that run on both Odradek and Apache Kafka, with Kafka's half and bulk volumes
 # make check         lint, types and the unit tests of `make test`
@@ -21,6 +21,7 @@
 # make cluster-monitoring   the cluster in containers with Prometheus and Grafana: localhost:3000
 # make cluster-tiered       the cluster in containers with an S3 server for tiered topics: localhost:8333
 # make cluster-spark JOB='topic-report --topics orders'   a PySpark job in a container, on that cluster
+# make loops         compiles the hot loops again if they have changed, as the targets that test do
 # make generate      rewrites the pages and lists that come from the code; WITH=kafka adds the table of metrics
 # make docs          the documentation as a site, in build/site
 # make clean         removes what was built, the environment too
@@ -52,45 +53,68 @@ FALLBACK_TESTS := tests/unit/log/records $(wildcard tests/unit/log/partition/tes
 # Each of these targets runs one folder of tests, whatever their tiers. The help offers `make test-long` instead.
 SUITES := applications installation clients cluster console faults fuzz campaign soak operations simulation spark tiering docker reference zookeeper site
 
-.PHONY: help run example up bench test test-changed test-system test-fallback test-long contract lock check lint types unit dependencies spark-versions generate docs $(SUITES) clean
+.PHONY: help run example up bench test test-changed test-system test-fallback test-long contract lock loops check lint types unit dependencies spark-versions generate docs $(SUITES) clean
 .PHONY: wheelhouse wheelhouse-if-used cluster-upgrade cluster-kafka cluster-migration cluster-migration-test cluster-up cluster-secure cluster-monitoring cluster-tiered cluster-spark cluster-down cluster-logs cluster-test
 
 help:
 	@sed -n '/^#/!q; s/^# //p' Makefile
 
+# The other core byte-compiles the product meanwhile, which brokers that start together would each do.
 $(VENV)/bin/python:
 	@command -v $(PYTHON) >/dev/null || { echo "odradek: $(PYTHON) is not installed; install Python 3.11 to 3.14, or say make PYTHON=..."; exit 1; }
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "odradek: $(PYTHON) is older than 3.11; install 3.11 to 3.14, or say make PYTHON=..."; exit 1; }
 	@$(PYTHON) -c 'import venv, ensurepip' 2>/dev/null || { echo "odradek: $(PYTHON) has no venv module; on Debian: apt-get install python3-venv"; exit 1; }
-	$(PYTHON) -m venv $(VENV)
+	$(call beside,$(PYTHON) -m compileall -qq $(filter-out spark_jobs,$(PRODUCT)) || true,$(PYTHON) -m venv $(VENV))
 
-BUILT_FROM := pyproject.toml hatch_build.py log/records/scan/walk.c log/records/scan/bulk.c
+BUILT_FROM := pyproject.toml hatch_build.py
+PRODUCT := broker controller log network odradek spark_jobs timer
+# The loops that Cython compiles. Only the tests' environment has Cython, so pip compiles them for the others.
+TYPED := $(shell find $(PRODUCT) -name '[a-z]*.pxd')
+LOOPS := $(TYPED) $(wildcard $(TYPED:.pxd=.py))
+export ODRADEK_OBJECTS ?= $(CURDIR)/build/objects
 
-$(VENV)/.dev: $(VENV)/bin/python $(BUILT_FROM)
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[dev]'
+# pip would byte-compile every module of the libraries and the build tools. Python keeps the few that are imported.
+CACHING := PYTHONDONTWRITEBYTECODE=
+INSTALL := $(CACHING) PIP_COMPILE=0 $(BIN)/python -m pip install --quiet --disable-pip-version-check
+# These print requirements: those of pyproject.toml, and those of the built package, to which hatch_build.py may add one.
+DECLARED := import tomllib; p = tomllib.load(open("pyproject.toml", "rb"))["project"]; \
+	print(*p["dependencies"], *p["optional-dependencies"]["dev"], sep="\n")
+BUILT := from importlib.metadata import requires; print(*requires("odradek"), sep="\n")
+install_printed = $(BIN)/python -c '$(1)' >$(VENV)/requirements.txt && $(INSTALL) --requirement $(VENV)/requirements.txt
+
+# The libraries are installed while the loops compile. By itself, pip would fetch them afterwards.
+$(VENV)/.dev: $(VENV)/bin/python $(BUILT_FROM) $(LOOPS)
+	@echo "Installing Odradek in $(VENV) and compiling its loops"
+	@$(call beside,$(call install_printed,$(DECLARED)),$(INSTALL) --no-deps --editable .)
+	@$(call install_printed,$(BUILT))
 	@touch $@
 
-$(VENV)/.spark: $(VENV)/bin/python $(BUILT_FROM)
+$(VENV)/.spark: $(VENV)/bin/python $(BUILT_FROM) $(LOOPS)
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[dev,spark]'
 	@touch $@
 
 # PIP_CONSTRAINT and PIP_BUILD_CONSTRAINT pin the build backend, in older and newer releases of pip.
 LOCK := tests/constraints.txt
-LOCKED := PIP_CONSTRAINT=$(LOCK) PIP_BUILD_CONSTRAINT=$(LOCK) $(BIN)/python -m pip --quiet --disable-pip-version-check
+PIP := $(BIN)/python -m pip --quiet --disable-pip-version-check
+LOCKED := PIP_CONSTRAINT=$(LOCK) PIP_BUILD_CONSTRAINT=$(LOCK) $(PIP)
 # gssapi is built from source where Kerberos is installed. That takes minutes with optimization, which no test needs.
+# Its build pins a Cython of its own, so the lock applies only to its version.
 KERBEROS = $(shell command -v krb5-config 2>/dev/null)
-BUILD_GSSAPI = $(if $(KERBEROS),CFLAGS='-O0 -g0' $(LOCKED) wheel --no-deps --wheel-dir $(VENV)/wheels gssapi,true)
+BUILD_GSSAPI = $(if $(KERBEROS),CFLAGS='-O0 -g0' $(PIP) wheel --no-deps --constraint $(LOCK) --wheel-dir $(VENV)/wheels gssapi,true)
 
 $(VENV)/.test: $(VENV)/bin/python $(BUILT_FROM) $(LOCK)
 	$(call beside,$(BUILD_GSSAPI),$(LOCKED) install --no-compile --editable '.[test]')
 	$(if $(KERBEROS),$(LOCKED) install --no-compile --find-links $(VENV)/wheels gssapi)
 	@touch $@
 
+loops: $(VENV)/.test
+	@$(BIN)/python hatch_build.py
+
 # Compiles the product, the tests and the libraries that they import once, instead of in each test process.
 # Meanwhile mypy fills its cache on the other core. The checks themselves report the errors of both.
-COLLECT := PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest $(PLUGINS) --collect-only --tier default --tier system tests
-$(VENV)/.compiled: $(VENV)/.test
-	$(BIN)/python -m compileall -q -j 0 broker controller log network odradek spark_jobs timer
+COLLECT := $(CACHING) $(BIN)/python -m pytest $(PLUGINS) --collect-only --tier default --tier system tests
+$(VENV)/.compiled: $(VENV)/.test | loops
+	$(BIN)/python -m compileall -q -j 0 $(PRODUCT)
 	$(BIN)/mypy >/dev/null & $(COLLECT) >/dev/null; wait
 	@touch $@
 
@@ -100,7 +124,7 @@ lock:
 	{ echo '# The versions that `make test` installs. Written by `make lock`.'; build/lock/bin/python -m pip freeze --all --exclude odradek --exclude pip; } >$(LOCK)
 
 run: $(VENV)/.dev
-	$(BIN)/python -m odradek.dev.demo
+	$(CACHING) $(BIN)/python -m odradek.dev.demo
 
 # A missing Java is reported before PySpark is downloaded.
 example: $(VENV)/bin/python
@@ -109,9 +133,9 @@ example: $(VENV)/bin/python
 	cd examples/orders && "$(abspath $(BIN))/python" -m orders
 
 up: $(VENV)/.dev
-	$(BIN)/odradek dev --brokers 3
+	$(CACHING) $(BIN)/odradek dev --brokers 3
 
-bench: $(VENV)/.test
+bench: loops
 	$(BIN)/python -m benchmarks.suite $(FORM)
 
 check: $(VENV)/.compiled lint
@@ -127,20 +151,20 @@ types: $(VENV)/.test
 unit: $(VENV)/.compiled
 	$(UNIT_TESTS)
 
-contract: $(VENV)/.test
+contract: loops
 	ODRADEK_TEST_BULK=1 $(PYTEST) -m contract tests
 
-$(SUITES): $(VENV)/.test
+$(SUITES): loops
 	$(PYTEST) tests/$@
 
-spark-versions: $(VENV)/.test
+spark-versions: loops
 	ODRADEK_TEST_ALL_SPARKS=1 $(BIN)/python -m pytest tests/spark/test_releases.py tests/spark/test_limits.py tests/spark/test_endings.py
 
 dependencies: $(VENV)/.test
 	$(BIN)/python -m tests.dependencies $(RESOLUTIONS)
 
 # Baselines, such as the bytecode counts, do not belong here: rewriting them would accept a regression.
-generate: $(VENV)/.test
+generate: loops
 	$(if $(filter-out kafka,$(WITH)),$(error WITH is empty or kafka))
 	$(if $(WITH),ODRADEK_WRITE_DOCS=1 ODRADEK_REQUIRE_REFERENCE=1 $(BIN)/python -m pytest $(PLUGINS) tests/contract/test_metrics.py::test_the_documentation_is_up_to_date)
 	$(BIN)/python -m tests.site.generated
@@ -160,11 +184,10 @@ test-changed: $(VENV)/.compiled lint
 test-system: $(VENV)/.compiled
 	$(call size,medium) $(PYTEST) --tier system $(TIMES) tests
 
-# Without the C module, the Python fallback reads and appends records.
 test-fallback: $(VENV)/.compiled
 	ODRADEK_NO_EXTENSIONS=1 $(call size,small) $(PYTEST) --tier default $(FALLBACK_TESTS)
 
-test-long: $(VENV)/.test
+test-long: loops
 	$(BIN)/python -m tests.long --workers $(WORKERS) $(SUITE)
 
 # The local cluster in containers. Settings: docker/.env; KEEP_DATA=no lets cluster-down remove the volumes.
@@ -175,9 +198,10 @@ KEEP_DATA ?= yes
 BOOTSTRAP = $$($(CLUSTER) config | sed -n 's|.*ADVERTISED_LISTENERS:.*EXTERNAL://||p' | paste -s -d , -)
 
 # The extras are those of docker/Dockerfile, the tiered cluster and the registry; EXTRAS='[kerberos]' adds to them.
+# hatchling and Cython are for an image that cannot load what was compiled on this machine.
 COMMA := ,
 BUILD_WHEELHOUSE = rm -rf docker/wheelhouse && mkdir -p docker/wheelhouse && \
-	$(BIN)/python -m pip wheel --quiet --disable-pip-version-check --use-pep517 --wheel-dir docker/wheelhouse '.[security,oauth,regex,zookeeper-sasl,s3,schemas$(subst ],,$(subst [,$(COMMA),$(EXTRAS)))]'
+	$(BIN)/python -m pip wheel --quiet --disable-pip-version-check --use-pep517 --wheel-dir docker/wheelhouse hatchling cython '.[security,oauth,regex,zookeeper-sasl,s3,schemas$(subst ],,$(subst [,$(COMMA),$(EXTRAS)))]'
 wheelhouse: $(VENV)/.dev
 	$(BUILD_WHEELHOUSE)
 
@@ -229,11 +253,11 @@ cluster-down:
 cluster-logs:
 	$(CLUSTER) logs --follow --tail 100
 
-cluster-test: $(VENV)/.test
+cluster-test: loops
 	$(PYTEST) tests/docker
 
-cluster-migration-test: $(VENV)/.test
+cluster-migration-test: loops
 	$(BIN)/python -m pytest tests/docker/migration.py
 
 clean:
-	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build dist *.egg-info log/records/scan/walk.abi3.so
+	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build dist *.egg-info odradek/platform/loops.txt odradek/platform/loops-*.so

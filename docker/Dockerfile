@@ -6,11 +6,7 @@ ARG BASE_IMAGE=python:3.12-slim
 
 FROM ${BASE_IMAGE} AS build
 ARG PIP_ARGS=""
-# The compiler stays in this stage. An offline build fetches it only if the wheel's C module does not load, below.
-ENV FETCH_COMPILER='include=$(python3 -c "import sys, sysconfig; print(sysconfig.get_path(sys.argv[1]))" include); \
-    missing="$(command -v cc >/dev/null || echo gcc libc6-dev) $([ -f "$include/Python.h" ] || echo python3-dev)"; \
-    [ "$missing" = " " ] || { apt-get update && apt-get install --yes --no-install-recommends $missing; }'
-RUN case "${PIP_ARGS}" in *--no-index*) ;; *) eval "$FETCH_COMPILER" ;; esac && python3 -m venv /opt/odradek
+RUN python3 -m venv /opt/odradek
 # The pattern lets the folder be absent, as long as another source exists.
 COPY docker/install.py docker/wheelhous[e] /wheelhouse/
 COPY pyproject.toml /src/
@@ -23,13 +19,6 @@ RUN /opt/odradek/bin/python /wheelhouse/install.py odradek \
 # In a clone on Windows, the scripts may have CRLF line ends and any mode.
 RUN install -D -m 755 -t /opt/odradek/docker /src/docker/entrypoint.py /src/docker/healthcheck.* \
     && sed -i 's/\r$//' /opt/odradek/docker/*
-# The C module is compiled here if the wheel has none that this platform loads.
-RUN cd /opt/odradek/lib/python3*/site-packages && python=/opt/odradek/bin/python \
-    && if ! $python -c 'import odradek.log.records.scan.walk' 2>/dev/null; then \
-        eval "$FETCH_COMPILER" \
-        && cc -O2 -shared -fPIC -I"$include" odradek/log/records/scan/walk.c -o odradek/log/records/scan/walk.abi3.so \
-        && $python -c 'import odradek.log.records.scan.walk'; \
-    fi
 # 23 MB of symbols that only a debugger needs. A build without an index keeps them if the base image has no strip.
 RUN cd /opt/odradek/lib/python3*/site-packages \
     && if command -v strip >/dev/null; then find zstandard lz4 msgpack cryptography re2 yaml -name '*.so' -exec strip --strip-unneeded {} +; fi \

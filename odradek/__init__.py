@@ -11,12 +11,17 @@ repository are subpackages; in a checkout they are symbolic links.
 
 from __future__ import annotations
 
+import sys
 from typing import TYPE_CHECKING
+
+from odradek.platform.compiled import FINDER
 
 if TYPE_CHECKING:
     from odradek.cluster import Cluster, ClusterError
 
 __all__ = ["Cluster", "ClusterError"]
+
+sys.meta_path.insert(0, FINDER)
 
 
 def __getattr__(name: str) -> object:

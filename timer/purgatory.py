@@ -9,7 +9,7 @@ import itertools
 import threading
 from _thread import RLock
 from collections.abc import Hashable, Iterable, Mapping, Sequence
-from typing import Any, Generic, TypeVar
+from typing import Generic, TypeVar
 
 from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.timer import Timer, TimerTask
@@ -180,6 +180,9 @@ class Purgatory(Generic[T]):
         self._purge_interval = purge_interval
         self._metrics = metrics
         self._lists: _WatchLists[T] = _WatchLists()
+        self.by_key: Mapping[Hashable, object] = self._lists.lists
+        """The watched operations, for a lock-free look. An event whose key is missing needs no check, if what it
+        has changed can be seen already: an operation that is watched only after this look checks once more."""
         # How many operations were ever watched, and how many of those are known to be gone from the lists.
         # Lock-free: a count is one step. On a free-threaded interpreter before 3.14 two threads may get one number,
         # which puts a purge off by one operation.
@@ -246,15 +249,10 @@ class Purgatory(Generic[T]):
                 return False
         return True
 
-    @property
-    def watch_lists(self) -> list[Mapping[Hashable, object]]:
-        """Keys with operations, for `Watched`."""
-        return [self._lists.lists]
-
     def check_and_complete(self, key: Hashable) -> int:
         """An event on `key`: try every operation watched by it; returns how many this call completed."""
         lists = self._lists
-        watched = lists.lists.get(key)  # lock-free, as `Watched` is
+        watched = lists.lists.get(key)  # lock-free: see `by_key`
         if watched is None:
             return 0
         operations: Sequence[T]
@@ -340,20 +338,3 @@ class Purgatory(Generic[T]):
     def _reap(self) -> float:
         self.step(None)
         return 0
-
-
-class Watched:
-    """Whether an operation may be waiting on a key: a lock-free look, for events that mostly find nobody.
-
-    False is enough to leave `check_and_complete` out, if what the event changed can be seen already: an operation that
-    is watched only after this look checks for itself once more.
-    """
-
-    def __init__(self, *purgatories: Purgatory[Any]) -> None:
-        self._places = [lists for purgatory in purgatories for lists in purgatory.watch_lists]
-
-    def __call__(self, key: Hashable) -> bool:
-        for lists in self._places:  # noqa: SIM110  (a generator would cost more than the look)
-            if key in lists:
-                return True
-        return False

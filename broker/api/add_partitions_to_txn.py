@@ -18,8 +18,9 @@ from odradek.broker.coordinators.groups.share.gather import gather
 from odradek.broker.coordinators.transactions.coordinator import ExpectedProducer
 from odradek.broker.requests.checks.access import require
 from odradek.broker.requests.checks.groups import may
+from odradek.broker.requests.contract import QUICK_TRANSACTION_BYTES
 from odradek.broker.requests.holds.transactions import ask_coordinator
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import Call, api, at_most
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.topic_partition import TopicPartition
@@ -49,7 +50,7 @@ def error_form(
     return AddPartitionsToTxnResponse(error_code=code)
 
 
-@api(ApiKey.ADD_PARTITIONS_TO_TXN, versions=(0, 5), error_form=error_form)
+@api(ApiKey.ADD_PARTITIONS_TO_TXN, versions=(0, 5), error_form=error_form, is_quick=at_most(QUICK_TRANSACTION_BYTES))
 def handle(call: Call[AddPartitionsToTxnRequest]) -> AddPartitionsToTxnResponse | None:
     """Add or verify partitions; answers once the change is replicated."""
     if call.version < 4:

@@ -15,7 +15,8 @@ import re
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.contract import QUICK_BYTES
+from odradek.broker.requests.registry import Call, api, at_most
 from odradek.controller.feature_levels import IMPLIED
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -34,7 +35,7 @@ if TYPE_CHECKING:
 _SOFTWARE = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 
 
-@api(ApiKey.API_VERSIONS, versions=(0, 5), kafka4_from=5)
+@api(ApiKey.API_VERSIONS, versions=(0, 5), kafka4_from=5, is_quick=at_most(QUICK_BYTES))
 def handle(call: Call[ApiVersionsRequest | None]) -> ApiVersionsResponse:
     return answer(call.broker, call.connection, call.version, call.request)
 

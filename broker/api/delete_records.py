@@ -1,7 +1,7 @@
 """DeleteRecords (key 21, versions 0-2): raise the log start of partitions; offset -1 means the high watermark.
 
-Answered when every live replica has raised its own log start, or with REQUEST_TIMED_OUT. A request without topics can
-carry `GiveUp`, for `odradek log give-up`.
+Answered when every live replica has stored its own log start, and ZooKeeper has it for the others; or with
+REQUEST_TIMED_OUT. A request without topics can carry `GiveUp`, for `odradek log give-up`.
 
 Versions: 1 a throttled client waits by itself (KIP-219); 2 flexible.
 """

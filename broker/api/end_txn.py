@@ -14,15 +14,16 @@ from functools import partial
 
 from odradek.broker.coordinators.transactions.coordinator import ExpectedProducer, InitResult, OvertakenError
 from odradek.broker.requests.checks.access import require
+from odradek.broker.requests.contract import QUICK_TRANSACTION_BYTES
 from odradek.broker.requests.holds.transactions import ask_coordinator
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import Call, api, at_most
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
 
 
-@api(ApiKey.END_TXN, versions=(0, 5), kafka4_from=5)
+@api(ApiKey.END_TXN, versions=(0, 5), kafka4_from=5, is_quick=at_most(QUICK_TRANSACTION_BYTES))
 def handle(call: Call[EndTxnRequest]) -> EndTxnResponse | None:
     """Decide the transaction."""
     request = call.request

@@ -6,7 +6,7 @@ version 13 on. Followers read to the log end and may only ask the leader; consum
 read_committed, to the last stable offset, and from version 11 on may ask any replica. Below the local log start
 offset of a tiered topic, consumers are served from the remote store, and wait up to `remote.fetch.max.wait.ms` for it.
 
-The steps are in `broker/requests/fetch/`. The event loop runs them for many requests, and `handle` for one.
+`handle` decides which requests its budget allows. The steps that follow are in `broker/requests/fetch/`.
 
 Versions: 1 throttle time; 2 record format 1; 3 max_bytes of the whole answer, in the order of the request (KIP-74);
 4 record format 2, isolation level, last stable offset and aborted transactions; 5 log start offsets;
@@ -19,15 +19,19 @@ directory id; 18 the replica's high watermark, which only KRaft's metadata log u
 
 from __future__ import annotations
 
-from odradek.broker.replication.results import LogReadResult
+from functools import partial
+
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.contract import TOO_COSTLY, Budget, Unfinished
+from odradek.broker.requests.failures import fail_request
 from odradek.broker.requests.fetch.admission import serve
-from odradek.broker.requests.fetch.responses import partition_answer
-from odradek.broker.requests.fetch.wire import of_message
+from odradek.broker.requests.fetch.asked import parse, parse_once
+from odradek.broker.requests.fetch.responses import FIRST_VERSION_OF_MAGIC_2
 from odradek.broker.requests.registry import Call, api
-from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.fetch import FetchableTopicResponse, FetchRequest, FetchResponse
+from odradek.network.protocol.errors import ErrorCode, TooManyEntriesError
+from odradek.network.protocol.messages.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
+from odradek.network.server.requests.request import Request
 
 
 def _error_form(call: Call[FetchRequest], code: ErrorCode, message: str | None) -> FetchResponse:
@@ -36,15 +40,44 @@ def _error_form(call: Call[FetchRequest], code: ErrorCode, message: str | None) 
         return FetchResponse(error_code=code, session_id=request.session_id)
     topics = []
     for topic in request.topics:
-        failed = LogReadResult(code)
-        partitions = [partition_answer(TopicPartition("", each.partition), failed) for each in topic.partitions]
+        partitions = [
+            PartitionData(partition_index=each.partition, error_code=code, high_watermark=-1, records=b"")
+            for each in topic.partitions
+        ]
         topics.append(FetchableTopicResponse(topic=topic.topic, topic_id=topic.topic_id, partitions=partitions))
     return FetchResponse(responses=topics)
 
 
-@api(ApiKey.FETCH, versions=(0, 18), kafka4_from=18, error_form=_error_form)
-def handle(call: Call[FetchRequest]) -> FetchResponse | None:
-    snapshot = call.broker.metadata_cache.snapshot
-    parsed = of_message(call.request, call.header.api_version, snapshot.topic_names)
-    serve(call.broker, snapshot, [(call.raw, parsed)], call.has_quotas)
-    return None
+@api(ApiKey.FETCH, versions=(0, 18), kafka4_from=18, error_form=_error_form, is_grouped=True)
+def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Unfinished:
+    parse_next = partial(parse_once, {}) if len(requests) > 1 else parse
+    sessions, most, left = broker.fetch_bounds.sessions, budget.fetch_partitions, budget.turn_partitions
+    accepted, costly = [], []
+    for request in requests:
+        may_convert = request.header.api_version < FIRST_VERSION_OF_MAGIC_2
+        if left <= 0 or request.size > budget.fetch_bytes or (may_convert and not budget.may_block):
+            costly.append((request, TOO_COSTLY))
+            continue
+        try:
+            # Each partition may have a topic of its own, which is an entry too.
+            asked, session_id, epoch = parsed = request.parsed or parse_next(request, 2 * most)
+        except TooManyEntriesError:
+            costly.append((request, TOO_COSTLY))
+            left -= most // 8
+            continue
+        except Exception as error:
+            fail_request(request, broker, error)
+            continue
+        session, cost = sessions.get(session_id) if session_id else None, asked.count
+        if epoch > 0 and session is not None and (held := session.cost()) > cost:
+            cost = held
+        if cost > most:
+            request.parsed = parsed
+            costly.append((request, TOO_COSTLY))
+            left -= asked.count // 8  # parsing is a small part of the cost
+        else:
+            accepted.append((request, parsed, session))
+            left -= cost
+    if accepted:
+        serve(broker, accepted)
+    return costly

@@ -13,12 +13,10 @@ from odradek.broker.coordinators.share.keys import coordinator_key, parse_coordi
 from odradek.broker.internal_topic_names import partition_for
 from odradek.broker.requests.checks.access import require
 from odradek.broker.requests.checks.groups import may
-from odradek.broker.requests.gates.isolation import holds_for_coordinators
 from odradek.broker.requests.holds.topics import create_and_hold
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.controller.topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
-from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.find_coordinator import (
@@ -64,11 +62,6 @@ def handle(call: Call[FindCoordinatorRequest]) -> FindCoordinatorResponse | None
     found = [
         _locate(call, request.key_type, topic, key, key) if key in allowed else _failed(key, denied) for key in keys
     ]
-    own = (each.key for each in found if each.node_id == call.broker.broker_id)
-    if holds_for_coordinators(
-        call, (TopicPartition(topic, _partition(call, request.key_type, topic, it)) for it in own)
-    ):
-        return None
     return _response(call, found)
 
 

@@ -9,15 +9,22 @@ from __future__ import annotations
 from odradek.broker.coordinators.groups.classic import requests
 from odradek.broker.coordinators.groups.classic.group import ClassicGroup
 from odradek.broker.coordinators.groups.presence import Sign
-from odradek.broker.requests.checks.groups import busy_group, require_group, require_static_members
+from odradek.broker.requests.checks.groups import busy_group, is_group_busy, require_group, require_static_members
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.contract import QUICK_BYTES
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
+from odradek.network.server.requests.request import Request
 
 
-@api(ApiKey.HEARTBEAT, versions=(0, 4))
+def _is_quick(broker: BrokerContext, request: Request) -> bool:
+    return request.size <= QUICK_BYTES and not is_group_busy(broker, request.message.group_id)
+
+
+@api(ApiKey.HEARTBEAT, versions=(0, 4), is_quick=_is_quick)
 def handle(call: Call[HeartbeatRequest]) -> HeartbeatResponse:
     request = call.request
     require_static_members(call, request.group_instance_id)

@@ -24,7 +24,7 @@ from odradek.broker.replication.replica.remote_tier import StoreNeededError, rem
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID
 from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.failures import fail_call
-from odradek.broker.requests.holds.topics import holds_for_news, is_known
+from odradek.broker.requests.holds.topics import is_known, news_wait
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.directory.log_dir import Lane
@@ -112,7 +112,9 @@ def _is_held(call: Call[ListOffsetsRequest]) -> bool:
         and deletions.time_ns(topic.name, call.raw.received_ns) is None
     }
     is_allowed = all(may(call, Operation.DESCRIBE, ResourceType.TOPIC, name, explicit=False) for name in unknown)
-    return is_allowed and holds_for_news(call.broker, call.raw, unknown.items())
+    if wait := news_wait(call.broker, call.raw, unknown.items()) if is_allowed else None:
+        wait.park(call.raw)
+    return wait is not None
 
 
 def _search(

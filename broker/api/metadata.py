@@ -23,6 +23,7 @@ from odradek.broker.cluster.metadata_cache import MetadataSnapshot, PartitionMet
 from odradek.broker.requests.checks.access import may_create_topic, operations_on_cluster
 from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.contract import QUICK_BYTES
 from odradek.broker.requests.holds.topics import create_and_hold
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType, authorized_operations
@@ -40,8 +41,10 @@ from odradek.network.protocol.messages.metadata import (
 )
 from odradek.network.protocol.replica_tags import Isolated, is_tagged, tags_of
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.network.server.requests.request import Request
 from odradek.timer.pacing import give_way
 
+_QUICK_TOPICS = 100
 _MANY_PARTITIONS = 1_000
 _DESCRIBE, _TOPIC = Operation.DESCRIBE, ResourceType.TOPIC  # looked up once, not for each topic
 
@@ -54,25 +57,35 @@ def _error_form(call: Call[MetadataRequest], code: ErrorCode, message: str | Non
     return MetadataResponse(topics=topics, error_code=code)
 
 
-def creates_topics_of(broker: BrokerContext, request: MetadataRequest) -> bool:
+def _creates_topics(broker: BrokerContext, request: MetadataRequest) -> bool:
     """Whether answering may create topics, and so may wait for ZooKeeper."""
     known = broker.metadata_cache.snapshot.topics
     return any(topic.name is not None and topic.name not in known for topic in request.topics or ())
 
 
-def has_many_partitions(snapshot: MetadataSnapshot) -> bool:
+def _has_many_partitions(snapshot: MetadataSnapshot) -> bool:
     """Then a request for all topics is left to a handler thread, and gives way to a busy event loop."""
     return len(snapshot.topics) > _MANY_PARTITIONS or sum(map(len, snapshot.topics.values())) > _MANY_PARTITIONS
 
 
-@api(ApiKey.METADATA, versions=(0, 13), kafka4_from=13, error_form=_error_form, needs_brokers=True)
+def _is_quick(broker: BrokerContext, request: Request) -> bool:
+    if request.size > QUICK_BYTES:
+        return False
+    topics = request.message.topics
+    if topics is None or not (topics or request.header.api_version):
+        snapshot = broker.metadata_cache.snapshot
+        return len(snapshot.topics) <= _QUICK_TOPICS and not _has_many_partitions(snapshot)
+    return len(topics) <= _QUICK_TOPICS and not _creates_topics(broker, request.message)
+
+
+@api(ApiKey.METADATA, versions=(0, 13), kafka4_from=13, error_form=_error_form, needs_brokers=True, is_quick=_is_quick)
 def handle(call: Call[MetadataRequest]) -> MetadataResponse | None:
     request, broker, version = call.request, call.broker, call.version
     snapshot = broker.metadata_cache.snapshot
     if version < 12 and any(topic.name is None or topic.topic_id != ZERO_UUID for topic in request.topics or ()):
         raise ApiError(ErrorCode.INVALID_REQUEST)
     if request.topics is None or (version == 0 and not request.topics):
-        if has_many_partitions(snapshot):
+        if _has_many_partitions(snapshot):
             give_way()
         names = [name for name in snapshot.topics if may(call, _DESCRIBE, _TOPIC, name, explicit=False)]
         topics = _topics(call, snapshot, names)

@@ -1,7 +1,7 @@
 """OffsetCommit (key 8, versions 0-10): store a group's offsets.
 
 Answered when `__consumer_offsets` has them with the required acknowledgements. Version 0 keeps them in ZooKeeper.
-The steps are in `broker/requests/offset_commit/`; a request that reaches this handler is a group of one.
+`handle` takes the steps of `broker/requests/offset_commit/` for a group of requests.
 
 Versions: 1 Kafka keeps the offsets, the member, its generation, and a timestamp a partition; 2 a retention time;
 3 throttle time; 4 a throttled client waits by itself (KIP-219); 5 no retention time any more (KIP-211); 6 leader epochs
@@ -11,37 +11,129 @@ Versions: 1 Kafka keeps the offsets, the member, its generation, and a timestamp
 
 from __future__ import annotations
 
-from odradek.broker.requests.checks.groups import partitions_of
-from odradek.broker.requests.offset_commit.responses import response_of, topic_result
+from functools import partial
+from operator import attrgetter
+from typing import Final
+
+from odradek.broker.requests.checks.groups import by_topic, is_busy, partitions_of
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.contract import TOO_COSTLY, Budget, Unfinished
+from odradek.broker.requests.directories import by_directory
+from odradek.broker.requests.failures import fail_request
+from odradek.broker.requests.holds.coordinators import load_of_groups
+from odradek.broker.requests.kept.decisions import Decisions
+from odradek.broker.requests.offset_commit.admission import TOPIC_IDS_VERSION, Commit, read
 from odradek.broker.requests.offset_commit.storing import Commits
-from odradek.broker.requests.offset_commit.wire import FIRST_VERSION_WITH_TOPIC_IDS, from_message
+from odradek.broker.requests.quota_call import is_limited, share_time
+from odradek.broker.requests.read_ahead import Terms, has_more
 from odradek.broker.requests.registry import Call, api
+from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequest,
-    OffsetCommitRequestTopic,
     OffsetCommitResponse,
+    OffsetCommitResponsePartition,
     OffsetCommitResponseTopic,
 )
+from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.network.server.requests.request import Request
+
+_KEPT_PER_BYTE: Final = 48
+"""An estimate of what a waiting commit occupies for each byte of its request."""
+_MIN_OFFSET_BYTES: Final = 14
+"""An offset takes at least this much of a request, and its record repeats the group id."""
 
 
 def _error_form(call: Call[OffsetCommitRequest], code: ErrorCode, message: str | None) -> OffsetCommitResponse:
-    if call.version >= FIRST_VERSION_WITH_TOPIC_IDS:
-        return OffsetCommitResponse(topics=[uniform_result(topic, code) for topic in call.request.topics])
-    everything = {name: code for name, _ in partitions_of(call.request.topics)}
-    return response_of(everything)
+    asked = call.request.topics
+    if call.version >= TOPIC_IDS_VERSION:
+        topics = [("", topic.topic_id, [(each.partition_index, each) for each in topic.partitions]) for topic in asked]
+    else:
+        topics = [(name, ZERO_UUID, partitions) for name, partitions in by_topic(dict(partitions_of(asked)))]
+    return OffsetCommitResponse(
+        topics=[
+            OffsetCommitResponseTopic(
+                name=name,
+                topic_id=topic_id,
+                partitions=[OffsetCommitResponsePartition(partition_index=index, error_code=code) for index, _ in rows],
+            )
+            for name, topic_id, rows in topics
+        ]
+    )
 
 
-@api(ApiKey.OFFSET_COMMIT, versions=(0, 10), kafka4_from=10, error_form=_error_form)
-def handle(call: Call[OffsetCommitRequest]) -> None:
-    commits = Commits(call.broker)
-    parsed = from_message(call.request, call.version)
-    commits.add(call, parsed, call.broker.group_coordinator.owned.partition_of(parsed.committer.group_id))
+@api(ApiKey.OFFSET_COMMIT, versions=(0, 10), kafka4_from=10, error_form=_error_form, is_grouped=True)
+def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Unfinished:
+    began_ns = requests[0].responder.now_ns() if broker.quotas.request.is_active else None
+    owned, last = broker.group_coordinator.owned, broker.last_commits
+    decisions = broker.last_commits = last.current() if last else Decisions(broker.metadata_cache, owned)
+    served = owned.served
+    commits, unfinished = [], []
+    for request in requests:
+        try:
+            commit = read(decisions, budget, request)
+            if commit is not None and not budget.may_block:
+                # On the way to the pool, the dispatcher parks a commit for a busy group or a loading coordinator.
+                group = served(commit.partition, commit.committer.group_id)
+                if load_of_groups(broker, commit.partition) if group is None else is_busy(group):
+                    commit = None
+            if commit is None:
+                unfinished.append((request, TOO_COSTLY))
+            else:
+                commits.append(commit)
+        except Exception as error:
+            fail_request(request, broker, error)
+
+    if broker.replica_manager.disks.has_several:
+        if len(requests) > 1:
+            step = partial(_store, broker, decisions, budget, began_ns)
+            by_directory(broker, commits, partial(_directory_of, broker), attrgetter("request"), step)
+            return unfinished
+    elif any(map(has_more, commits)) and not budget.may_block:
+        broker.read_ahead.gather(commits, partial(_terms_of, broker), partial(_read_successor, decisions, budget))
+    _store(broker, decisions, budget, began_ns, commits)
+    return unfinished
+
+
+def _store(
+    broker: BrokerContext, decisions: Decisions, budget: Budget, began_ns: int | None, group: list[Commit]
+) -> None:
+    """`began_ns` is None without a request quota."""
+    commits, added = Commits(broker, decisions), []
+    for commit in group:
+        try:
+            commits.add(commit)
+            added.append(commit.request)
+        except Exception as error:
+            fail_request(commit.request, broker, error)
     commits.store()
+    if began_ns is not None:
+        share_time(added, began_ns)
+    if commits.waiting:
+        now_ns = added[0].responder.now_ns()
+        for commit in list(commits.waiting):  # other threads remove those that are replicated
+            request = commit.request
+            request.local_done_ns = request.local_done_ns or now_ns
+            if not budget.may_block and (terms := _terms_of(broker, commit)):
+                request.frame = bytes(request.frame)  # a view would keep all that was read with it
+                broker.read_ahead.pass_over(request, terms)
     commits.respond()
 
 
-def uniform_result(topic: OffsetCommitRequestTopic, code: ErrorCode) -> OffsetCommitResponseTopic:
-    """The same error code for every partition that the request lists for the topic."""
-    return topic_result(topic.name, topic.topic_id, [(each.partition_index, code) for each in topic.partitions])
+def _terms_of(broker: BrokerContext, commit: Commit) -> Terms | None:
+    if is_limited(commit.request, broker.quotas.request):
+        return None
+    per_byte = _KEPT_PER_BYTE + len(commit.committer.group_id) // _MIN_OFFSET_BYTES
+    return commit.request.size * per_byte, broker.read_ahead.depth
+
+
+def _read_successor(decisions: Decisions, budget: Budget, last: Commit, request: Request) -> Commit | None:
+    """A commit for the same group needs no more waiting than the last one does. Raises ProtocolError."""
+    commit = read(decisions, budget, request)
+    return commit if commit is not None and commit.committer.group_id == last.committer.group_id else None
+
+
+def _directory_of(broker: BrokerContext, commit: Commit) -> str | None:
+    log = broker.replica_manager.partitions.log_of(OFFSETS_TOPIC, commit.partition)
+    return None if log is None else log.parent_dir

@@ -17,11 +17,9 @@ from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
 from odradek.broker.coordinators.groups.offsets.service import FetchedOffset
 from odradek.broker.coordinators.groups.offsets.zookeeper import fetch_from_zookeeper
 from odradek.broker.requests.checks.groups import by_topic, may, partition_error, require_group
-from odradek.broker.requests.gates.isolation import holds_for_coordinators
 from odradek.broker.requests.gates.signs_of_life import note_member
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
@@ -55,10 +53,8 @@ def _error_form(call: Call[OffsetFetchRequest], code: ErrorCode, message: str | 
 
 
 @api(ApiKey.OFFSET_FETCH, versions=(0, 10), kafka4_from=10, error_form=_error_form)
-def handle(call: Call[OffsetFetchRequest]) -> OffsetFetchResponse | None:
+def handle(call: Call[OffsetFetchRequest]) -> OffsetFetchResponse:
     request, version = call.request, call.version
-    if version and holds_for_coordinators(call, _coordinators(call)):
-        return None
     if version >= 8:
         return OffsetFetchResponse(groups=[_group(call, group) for group in request.groups])
     wanted = _wanted(request)
@@ -70,13 +66,6 @@ def handle(call: Call[OffsetFetchRequest]) -> OffsetFetchResponse | None:
         return OffsetFetchResponse(topics=_topics({**zk_found, **denied}))
     error, found = _fetch(call, request.group_id, wanted)
     return OffsetFetchResponse(error_code=error, topics=_topics(found))
-
-
-def _coordinators(call: Call[OffsetFetchRequest]) -> Iterable[TopicPartition]:
-    """Of the groups that the caller may describe."""
-    for group in call.request.groups if call.version >= 8 else [call.request]:
-        if may(call, Operation.DESCRIBE, ResourceType.GROUP, group.group_id, explicit=False):
-            yield TopicPartition(OFFSETS_TOPIC, call.broker.group_coordinator.partition_for(group.group_id))
 
 
 def _wanted(request: OffsetFetchRequest) -> list[TopicPartition] | None:

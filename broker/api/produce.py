@@ -6,8 +6,8 @@ A batch that would overtake its idempotent producer's refused first batch closes
 From version 3 a partition carries exactly one batch of format 2; older versions may carry older formats.
 From version 10 NOT_LEADER_OR_FOLLOWER comes with the leader that this broker knows of.
 
-The steps are in `broker/requests/produce/`. The event loop runs them for a whole turn (`turn.py`); this
-handler runs them in the pool for a request that costs too much there.
+`handle` takes the steps of `broker/requests/produce/` for a group of requests, whose batches for one partition share a
+write. Every request keeps its own offsets, errors, acks and timeout.
 
 Versions: 1 throttle time; 2 record format 1 and log append time; 3 record format 2, transactional id (KIP-98);
 4 KAFKA_STORAGE_ERROR; 5 log start offset; 6 a throttled client waits by itself (KIP-219); 7 zstd (KIP-110); 8 record
@@ -18,30 +18,32 @@ errors and an error message (KIP-467); 9 flexible; 10 the current leader and its
 
 from __future__ import annotations
 
-from typing import Any, Final
+from collections.abc import Callable
+from functools import partial
+from operator import attrgetter
 
-from odradek.broker.requests.produce import wire
-from odradek.broker.requests.produce.admission import admit, check_costly
-from odradek.broker.requests.produce.appending import finish_alone, is_ready
-from odradek.broker.requests.produce.holding import holds_for_partitions
-from odradek.broker.requests.produce.old_producers import convert_and_append
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.contract import TOO_COSTLY, Awaited, Budget, Unfinished
+from odradek.broker.requests.directories import by_directory
+from odradek.broker.requests.failures import fail_request, park_or_fail
+from odradek.broker.requests.kept.routes import Routes
+from odradek.broker.requests.produce.admission import Produce, admit
+from odradek.broker.requests.produce.appending import append, terms_if_certain
+from odradek.broker.requests.produce.conversion import wait_for_conversion
+from odradek.broker.requests.produce.holding import Gate, gate_of, wait_for_partitions
 from odradek.broker.requests.produce.overtaking import note_refused_request
-from odradek.broker.requests.produce.responses import fail
-from odradek.broker.requests.produce.routes import Routes
+from odradek.broker.requests.read_ahead import has_more
 from odradek.broker.requests.registry import Call, api
-from odradek.log.records.budget import UNLIMITED, Budget
-from odradek.log.topic_partition import TopicPartition
+from odradek.log.records import budget as checks
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.errors import ErrorCode, TooManyEntriesError
 from odradek.network.protocol.messages.produce import (
     PartitionProduceResponse,
     ProduceRequest,
     ProduceResponse,
     TopicProduceResponse,
 )
-
-_POOL_LOOP_BYTES: Final = 32 << 10
-"""Records beyond this are rebuilt in another process: a long Python loop slows every thread of the broker."""
+from odradek.network.server.requests.request import Request
 
 
 def _error_form(call: Call[ProduceRequest], code: ErrorCode, message: str | None) -> ProduceResponse | None:
@@ -66,28 +68,82 @@ def _error_form(call: Call[ProduceRequest], code: ErrorCode, message: str | None
     )
 
 
-@api(ApiKey.PRODUCE, versions=(0, 13), kafka4_from=12, error_form=_error_form)
-def handle(call: Call[ProduceRequest]) -> None:
-    broker, routes = call.broker, Routes(call.broker)
-    produce = admit(broker, routes, call.raw, _parsed(call), _budget(call, _POOL_LOOP_BYTES), call)
-    if produce.failures and holds_for_partitions(broker, routes, produce):
-        return
-
-    def proceed(converted: dict[TopicPartition, Any]) -> None:
+@api(ApiKey.PRODUCE, versions=(0, 13), kafka4_from=12, error_form=_error_form, is_grouped=True)
+def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Unfinished:
+    clock, replicas = broker.clock, broker.replica_manager
+    began_ns = requests[0].responder.now_ns() if broker.quotas.is_active else 0
+    last = broker.routes
+    routes = broker.routes = last.current() if last else Routes(broker.metadata_cache, broker.replica_manager)
+    work = checks.Budget(
+        clock.wall_ms(), clock.monotonic_ns, budget.turn_rebuilt_bytes, budget.turn_expanded_bytes, budget.batch_bytes
+    )
+    admitted: list[Produce] = []
+    unfinished: list[tuple[Request, Awaited | None]] = []
+    for request in requests:
         try:
-            check_costly(produce, converted, _budget(call, UNLIMITED))
-            if is_ready(broker, produce):
-                finish_alone(broker, produce)
+            produce = admit(broker, routes, budget, work, request)
+            if produce.has_failed and (cause := wait_for_partitions(broker, routes, produce)):
+                produce.keep_within_its_size()
+                unfinished.append((request, cause))
+            elif not produce.costly:
+                admitted.append(produce)
+            elif budget.may_block:
+                unfinished.append((request, wait_for_conversion(broker, produce)))
+            else:
+                produce.keep_within_its_size()
+                unfinished.append((request, TOO_COSTLY))
+        except (checks.TooCostlyError, TooManyEntriesError):
+            unfinished.append((request, TOO_COSTLY))
         except Exception as error:
-            fail(broker, produce, error)
+            fail_request(request, broker, error)
 
-    convert_and_append(call, {route.tp: records for route, records in produce.costly.items()}, proceed)
+    replicas.drains.admitted.update(admitted)  # first, so that a drain either stops them at the gate or awaits them
+    if (gate := gate_of(broker)) is not None:
+        admitted = _pass_gate(broker, gate, admitted, unfinished)
+    if replicas.disks.has_several:
+        if len(requests) > 1:
+            step = partial(_append_apart, broker, budget, began_ns)
+            forget = replicas.drains.admitted.difference_update
+            by_directory(broker, admitted, _directories_of, attrgetter("request"), step, forget)
+            return unfinished
+    elif any(map(has_more, admitted)) and not budget.may_block:
+        admit_next = partial(_admit_successor, partial(admit, broker, routes, budget, work), gate)
+        broker.read_ahead.gather(admitted, partial(terms_if_certain, broker), admit_next)
+    if admitted:
+        unfinished += append(broker, budget, began_ns, admitted)
+    return unfinished
 
 
-def _parsed(call: Call[ProduceRequest]) -> wire.Parsed:
-    return wire.of_message(call.request, call.header.api_version)
+def _pass_gate(
+    broker: BrokerContext, gate: Gate, admitted: list[Produce], unfinished: list[tuple[Request, Awaited | None]]
+) -> list[Produce]:
+    """Returns the requests that pass, and adds those that wait to `unfinished`."""
+    passed = []
+    for produce in admitted:
+        try:
+            if (cause := gate.wait_of(produce)) is None:
+                passed.append(produce)
+                continue
+            produce.keep_within_its_size()
+            unfinished.append((produce.request, cause))
+        except Exception as error:
+            fail_request(produce.request, broker, error)
+        broker.replica_manager.drains.admitted.discard(produce)
+    return passed
 
 
-def _budget(call: Call[ProduceRequest], loop_bytes: int) -> Budget:
-    clock = call.broker.clock
-    return Budget(clock.wall_ms(), clock.monotonic_ns, loop_bytes)
+def _admit_successor(
+    admit_one: Callable[[Request], Produce], gate: Gate | None, _: Produce, request: Request
+) -> Produce | None:
+    produce = admit_one(request)
+    return produce if gate is None or gate.passes(produce) else None
+
+
+def _directories_of(produce: Produce) -> frozenset[str]:
+    return frozenset([log.parent_dir for route in produce.batches if (log := route.log) is not None])
+
+
+def _append_apart(broker: BrokerContext, budget: Budget, began_ns: int, admitted: list[Produce]) -> None:
+    """This runs after the handler has returned, so it parks the requests itself."""
+    for request, cause in append(broker, budget, began_ns, admitted):
+        park_or_fail(request, broker, cause.park)

@@ -20,6 +20,7 @@ from odradek.broker.requests.checks.share_fetch import (
     require_member,
 )
 from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.shares import sharing_writes
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.share_acknowledge import (
     LeaderIdAndEpoch,
@@ -31,7 +32,8 @@ from odradek.network.protocol.messages.share_acknowledge import (
 )
 
 
-@api(ApiKey.SHARE_ACKNOWLEDGE, versions=(1, 2))
+@api(ApiKey.SHARE_ACKNOWLEDGE, versions=(1, 2), is_grouped=True)
+@sharing_writes
 def handle(call: Call[ShareAcknowledgeRequest]) -> None:
     group_id, member_id = require_member(call)
     session = call.broker.share_partitions().sessions.advance(group_id, member_id, call.request.share_session_epoch)

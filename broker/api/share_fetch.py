@@ -9,58 +9,42 @@ Versions: 2 a strict limit on the number of records (KIP-1206), and renewal of l
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
-from itertools import starmap
-from struct import Struct
-from typing import Any, Final
+from typing import Final
 
 from odradek.broker.coordinators.share.persister import ShareKey
 from odradek.broker.requests.checks.leader_hints import endpoints
 from odradek.broker.requests.checks.share_fetch import (
     Outcomes,
     acknowledge,
-    by_topic_id,
     leader_hint,
     named_partitions,
     refusals,
     require_member,
 )
 from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.shares import sharing_writes
 from odradek.broker.share_partitions.acknowledgements import WireBatch
 from odradek.broker.share_partitions.delayed_fetch import Results, ShareFetch
 from odradek.broker.share_partitions.partition import Acquired, Limits
 from odradek.broker.share_partitions.sessions import INITIAL_EPOCH, ShareSession
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.codec.primitives import encode_unsigned_varint
+from odradek.network.protocol.codec.rows import Row
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.share_fetch import (
-    AcquiredRecords,
-    LeaderIdAndEpoch,
-    NodeEndpoint,
-    PartitionData,
-    ShareFetchableTopicResponse,
-    ShareFetchRequest,
-    ShareFetchResponse,
-)
-from odradek.network.server.requests.request import SEND
+from odradek.network.protocol.messages.share_fetch import ShareFetchRequest
 
 _new = tuple.__new__  # a third of the time of a named tuple's constructor
 _RECORD_LIMIT_MODE = 1
 _MAX_PAUSE_MS = 1000
 _MAX_REFUSED = 10_000
 """Partitions that a session may keep although they do not exist or may not be read."""
-
-_SIZE_AND_ID: Final = Struct(">ii").pack
-# The header's tagged fields, the throttle time, the error code and the null message precede the lock's duration.
-_START: Final = Struct(">8xi").pack
-# After the index: two error codes, each with a null message, and no leader.
-_PARTITION: Final = Struct(">i6x9s").pack
-_NO_LEADER: Final = b"\xff" * 8 + b"\0"
-_RANGE: Final = Struct(">qqhx").pack
+_NO_ERROR: Final = (0, None)
+_NO_LEADER: Final = (-1, -1)
 
 
-@api(ApiKey.SHARE_FETCH, versions=(1, 2))
+@api(ApiKey.SHARE_FETCH, versions=(1, 2), is_grouped=True)
+@sharing_writes
 def handle(call: Call[ShareFetchRequest]) -> None:
     group_id, member_id = require_member(call)
     request = call.request
@@ -134,86 +118,36 @@ def _respond(
 ) -> None:
     broker = call.broker
     lock_ms = broker.share_settings.of(session.group_id).lock_duration_ms
-    size, has_errors = 0, bool(refused) or any(acknowledged.values())
-    topics: dict[bytes, list[tuple[int, Acquired | None]]] = {}
+    results = {**refused, **results}
+    size, error_codes, leaders = 0, [0], set()
+    topics: dict[bytes, list[Row]] = {}
     for key in {**results, **acknowledged}:
-        result = results.get(key)
-        if isinstance(result, ApiError):
-            has_errors = True
-            continue
-        topics.setdefault(key.topic_id, []).append((key.partition, result))
-        if result is not None:
+        result, refusal = results.get(key), acknowledged.get(key)
+        code, message = (result.code, result.message) if isinstance(result, ApiError) else _NO_ERROR
+        ack_code, ack_message = _NO_ERROR if refusal is None else (refusal.code, refusal.message)
+        leader = _NO_LEADER
+        if code or ack_code:
+            leader = leader_hint(call, key, (code, ack_code), _leader)
+            leaders.add(leader[0])
+        acquired: Row = b"", ()
+        if isinstance(result, Acquired):
+            acquired = result.records, result.ranges
             size += result.records.size
-            broker.replica_manager.metrics.sent(
-                broker.metadata_cache.topic_name(key.topic_id) or "", result.records.size
-            )
+            name = broker.metadata_cache.topic_name(key.topic_id)
+            broker.replica_manager.metrics.sent(name or "", result.records.size)
+        row = key.partition, code, message, ack_code, ack_message, leader
+        topics.setdefault(key.topic_id, []).append(row + acquired)
+        error_codes.append(code)
     call.charge_fetch(size)
-    if has_errors or call.throttle_time_ms:
-        call.respond(_response(call, lock_ms, acknowledged, {**refused, **results}))
-        return
-    raw = call.raw
-    parts = _encode_success(raw.header.correlation_id, lock_ms, topics.items())
-    raw.response_ready_ns = raw.responder.now_ns()
-    raw.error_codes = (0,) * (1 + sum(map(len, topics.values())))
-    raw.responder.respond(raw, SEND, parts)
+    call.start_throttle(call.throttle_time_ms)
+    nodes = endpoints(call, leaders, _endpoint) if leaders else ()
+    response = call.throttle_time_ms, *_NO_ERROR, lock_ms, [*topics.items()], nodes
+    call.raw.respond_with_row(response, tuple(error_codes))
 
 
-def _response(
-    call: Call[ShareFetchRequest], lock_ms: int, acknowledged: Outcomes, results: Results
-) -> ShareFetchResponse:
-    partitions = {
-        key: _partition_data(call, key, acknowledged.get(key), results.get(key)) for key in {**results, **acknowledged}
-    }
-    leaders = {data.current_leader.leader_id for data in partitions.values()}
-    return ShareFetchResponse(
-        acquisition_lock_timeout_ms=lock_ms,
-        responses=[
-            ShareFetchableTopicResponse(topic_id=topic_id, partitions=each)
-            for topic_id, each in by_topic_id(partitions)
-        ],
-        node_endpoints=endpoints(call, leaders, NodeEndpoint),
-    )
+def _leader(leader_id: int, leader_epoch: int) -> tuple[int, int]:
+    return leader_id, leader_epoch
 
 
-def _partition_data(
-    call: Call[ShareFetchRequest], key: ShareKey, acknowledge_error: ApiError | None, result: Acquired | ApiError | None
-) -> PartitionData:
-    data = PartitionData(partition_index=key.partition)
-    if acknowledge_error is not None:
-        data.acknowledge_error_code, data.acknowledge_error_message = acknowledge_error.code, acknowledge_error.message
-    if isinstance(result, ApiError):
-        data.error_code, data.error_message = result.code, result.message
-    elif result is not None:
-        data.records = result.records
-        data.acquired_records = [
-            AcquiredRecords(first_offset=first, last_offset=last, delivery_count=count)
-            for first, last, count in result.ranges
-        ]
-    data.current_leader = leader_hint(call, key, [data.error_code, data.acknowledge_error_code], LeaderIdAndEpoch)
-    return data
-
-
-def _encode_success(
-    correlation_id: int, lock_ms: int, topics: Iterable[tuple[bytes, list[tuple[int, Acquired | None]]]]
-) -> list[Any]:
-    """The gather list for topics by id, whose partitions have records or, with None, only acknowledgements."""
-    parts: list[Any] = []
-    pending, size, count = b"", 0, 0
-    for topic_id, partitions in topics:
-        count += 1
-        pending += topic_id + encode_unsigned_varint(len(partitions) + 1)
-        for index, acquired in partitions:
-            pending += _PARTITION(index, _NO_LEADER)
-            if acquired is None:
-                pending += b"\1\1\0"
-                continue
-            records, ranges, _ = acquired
-            pending += encode_unsigned_varint(records.size + 1)
-            parts += pending, records
-            size += len(pending) + records.size
-            pending = encode_unsigned_varint(len(ranges) + 1) + b"".join(starmap(_RANGE, ranges)) + b"\0"
-        pending += b"\0"
-    parts.append(pending + b"\1\0")  # no endpoints
-    start = _START(lock_ms) + encode_unsigned_varint(count + 1)
-    parts[0] = _SIZE_AND_ID(4 + len(start) + size + len(parts[-1]), correlation_id) + start + parts[0]
-    return parts
+def _endpoint(node_id: int, host: str, port: int, rack: str | None) -> Row:
+    return node_id, host, port, rack

@@ -10,10 +10,15 @@ controller sends it, and whether the request names all partitions.
 
 from __future__ import annotations
 
+from functools import partial
+
+from odradek.broker.api.leader_and_isr import resigned
 from odradek.broker.replication.become_leader_or_follower import is_of_older_controller
 from odradek.broker.replication.health.activity import activity_of
 from odradek.broker.requests.checks.cluster_action import is_stale_broker_epoch, require_broker
 from odradek.broker.requests.checks.named_topics import report_internal_topics
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.gates.start import open_gate
 from odradek.broker.requests.holds.topics import on_described
 from odradek.broker.requests.registry import Call, api
 from odradek.log.topic_partition import TopicPartition
@@ -41,13 +46,15 @@ def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
         manager.on_described(named)
     report_internal_topics(broker, request)
     if cache.is_complete:
-        broker.start_gate.open()
+        open_gate(broker)
     if alive - cache.snapshot.brokers.keys():
         manager.on_brokers_gone()
     if deleted:
         for listener in broker.partition_deletion_listeners:
             listener(deleted)
     on_described(broker, named)
+    if manager.leftovers is not None:
+        manager.leftovers.look_at(named, partial(_delete_leftover, broker))
     if named:
         broker.topic_purgatory_check({tp.topic for tp in named})
         for tp in named:
@@ -59,6 +66,10 @@ def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
         manager.membership, manager.partitions, written_ns, answered_ns, manager.clock.monotonic_ns()
     )
     return UpdateMetadataResponse(unknown_tags=tags_of(activity))
+
+
+def _delete_leftover(broker: BrokerContext, tp: TopicPartition, leader_epoch: int) -> None:
+    broker.role_changes.delete(tp, leader_epoch, lambda *_: resigned(broker, tp.topic, tp.partition, leader_epoch))
 
 
 def _named(request: UpdateMetadataRequest, version: int) -> list[TopicPartition]:

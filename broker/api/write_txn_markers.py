@@ -9,16 +9,18 @@ Versions: 1 flexible; 2 the transaction version, so that a late marker cannot en
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
 from odradek.broker.coordinators.coordinator_log import ALL_REPLICAS
 from odradek.broker.coordinators.groups.share.gather import gather
-from odradek.broker.replication.leader_appender import Write
-from odradek.broker.replication.results import PartitionAppendResult
+from odradek.broker.replication.leader_appender import Place
+from odradek.broker.replication.results import AppendResult, Write
 from odradek.broker.requests.checks.cluster_action import require_cluster_action
 from odradek.broker.requests.checks.groups import may
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.contract import QUICK_TRANSACTION_BYTES
+from odradek.broker.requests.registry import Call, api, at_most
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.records.append_types import AppendOrigin
@@ -46,7 +48,13 @@ def error_form(call: Call[WriteTxnMarkersRequest], code: ErrorCode, message: str
     )
 
 
-@api(ApiKey.WRITE_TXN_MARKERS, versions=(0, 2), kafka4_from=2, error_form=error_form)
+@api(
+    ApiKey.WRITE_TXN_MARKERS,
+    versions=(0, 2),
+    kafka4_from=2,
+    error_form=error_form,
+    is_quick=at_most(QUICK_TRANSACTION_BYTES),
+)
 def handle(call: Call[WriteTxnMarkersRequest]) -> WriteTxnMarkersResponse | None:
     """Append the markers; answered when all are replicated or have failed."""
     broker, markers = call.broker, call.request.markers
@@ -59,58 +67,70 @@ def handle(call: Call[WriteTxnMarkersRequest]) -> WriteTxnMarkersResponse | None
     def respond(results: dict[int, Errors]) -> None:
         call.respond(WriteTxnMarkersResponse(markers=_results(zip(markers, results.values(), strict=True))))
 
-    writes: list[Write] = []
-    gather(range(len(markers)), lambda index, finish: writes.append(_write_of(call, markers[index], finish)), respond)
     timeout_ms = call.connection.patience_ms = broker.config.get_int("request.timeout.ms")
+    writes: list[Write] = []
+    places: dict[TopicPartition, Place] = {}
+
+    def add(index: int, finish: Finish) -> None:
+        writes.append(_write_of(broker, markers[index], places, timeout_ms, finish))
+
+    gather(range(len(markers)), add, respond)
+    appender = broker.replica_manager.appender
     # A coordinator that has lost its connection repeats the markers. Ours might then end the next transaction.
-    broker.replica_manager.appender.append_writes(
-        timeout_ms,
-        ALL_REPLICAS,
-        writes,
-        AppendOrigin.COORDINATOR,
-        allows_internal=True,
-        is_given_up=lambda: call.is_gone,
-    )
+    waits = appender.append(writes, AppendOrigin.COORDINATOR, is_given_up=lambda: call.is_gone)
+    appender.await_replicas(writes, waits, partial(_on_replicated, broker))
     return None
 
 
-def _write_of(call: Call[WriteTxnMarkersRequest], marker: WritableTxnMarker, finish: Finish) -> Write:
-    broker = call.broker
+def _write_of(
+    broker: BrokerContext,
+    marker: WritableTxnMarker,
+    places: dict[TopicPartition, Place],
+    timeout_ms: int,
+    finish: Finish,
+) -> Write:
+    """The markers of a request share their `places`, and so their writes to the logs."""
     kind = ControlType.COMMIT if marker.transaction_result else ControlType.ABORT
     content = EndTxnMarker(kind, marker.coordinator_epoch)
     batch = bytes(build_end_txn_marker(marker.producer_id, marker.producer_epoch, content, broker.clock.wall_ms()))
-    errors: Errors = {}
-    entries: dict[TopicPartition, bytes] = {}
+    write = Write(ALL_REPLICAS, timeout_ms, (marker, finish))
+    write.transaction_version = marker.transaction_version
+    config = None
     for tp in _partitions(marker):
-        if broker.replica_manager.partitions.get_log(tp) is None:
-            errors[tp] = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-        else:
-            entries[tp] = batch
+        place = places.get(tp) or places.setdefault(tp, Place(tp, broker.replica_manager.partitions))
+        if (log := place.log) is None:
+            write.fail(place, AppendResult(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
+            continue
+        if log.config is not config:  # the partitions of a topic share the check
+            config, checked = log.config, place.check(batch, AppendOrigin.COORDINATOR)
+        write.batches[place] = checked
+    return write
 
-    def is_later(tp: TopicPartition, marker_offset: int, batch_offset: int) -> bool:
-        """The append to another partition can outlast the request, its repetition and the transaction."""
-        if batch_offset >= 0:
-            return batch_offset > marker_offset
-        log = broker.replica_manager.partitions.get_log(tp)
-        entry = None if log is None else log.producers.last_entry(marker.producer_id)  # lock-free: one look-up
-        return entry is not None and entry.current_txn_first_offset is not None
 
-    def appended(appends: Mapping[TopicPartition, PartitionAppendResult]) -> None:
-        for tp, result in appends.items():
-            errors[tp] = result.error
+def _on_replicated(broker: BrokerContext, writes: Sequence[Write]) -> None:
+    for write in writes:
+        marker, finish = write.sender
+        errors = {place.tp: result.error for place, result in write.results.items()}
         decided = {
-            tp.partition: partial(is_later, tp, result.base_offset)
-            for tp, result in appends.items()
-            if tp.topic == OFFSETS_TOPIC and result.error is ErrorCode.NONE
+            place.tp.partition: partial(_is_later, broker, marker.producer_id, place.tp, result.base_offset)
+            for place, result in write.results.items()
+            if place.tp.topic == OFFSETS_TOPIC and not result.error
         }
-        complete = broker.group_coordinator.on_markers
         if decided:
             # The response lets the next transaction begin, whose offsets must not be decided with these.
-            complete(marker.producer_id, decided, marker.transaction_result, lambda: finish(errors))
+            complete = broker.group_coordinator.on_markers
+            complete(marker.producer_id, decided, marker.transaction_result, partial(finish, errors))
         else:
             finish(errors)
 
-    return Write(entries, appended, {}, marker.transaction_version)
+
+def _is_later(broker: BrokerContext, producer_id: int, tp: TopicPartition, marker_offset: int, offset: int) -> bool:
+    """The append to another partition can outlast the request, its repetition and the transaction."""
+    if offset >= 0:
+        return offset > marker_offset
+    log = broker.replica_manager.partitions.get_log(tp)
+    entry = None if log is None else log.producers.last_entry(producer_id)  # lock-free: one look-up
+    return entry is not None and entry.current_txn_first_offset is not None
 
 
 def _partitions(marker: WritableTxnMarker) -> list[TopicPartition]:

@@ -23,7 +23,8 @@ from odradek.broker.monitoring.http.health import Health
 from odradek.broker.replication.leader.isolation import PROBLEM, Surroundings
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher
-from odradek.broker.requests.gates.isolation import end_waits
+from odradek.broker.requests.fetch.isolation import end_waits
+from odradek.broker.requests.parking import Cause
 from odradek.broker.requests.registry import handlers_for
 from odradek.controller.channel.manager import ChannelManager
 from odradek.controller.channel.manager import connector as broker_connector
@@ -199,6 +200,7 @@ def watch_isolation(
             session_ms=lambda: session.timeout_ms,
             heard_ns=lambda: session.heard_ns,
             end_waits=partial(end_waits, context, lambda picks: server.close_unanswered(picks)),
+            on_review=partial(context.parking.wake, Cause.ISOLATION),
             timer=manager.delayed.fetch.timer,
             clock=context.clock,
         )

@@ -15,7 +15,8 @@ from odradek.broker.monitoring.gauge_family import NO_VALUE
 from odradek.broker.monitoring.http.health import Health
 from odradek.broker.replication.health.stalls import StalledReplicas, add_gauges, release_brokers
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.gates.stalled_disks import StallGate
+from odradek.broker.requests.gates.stalled_disks import on_blocking
+from odradek.broker.requests.parking import Cause
 from odradek.controller.topic_names import INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTION_TOPIC
 from odradek.log.cleaner.early import EarlyCompaction
 from odradek.log.directory.log_dir import LogDir
@@ -120,17 +121,19 @@ def _space(path: str) -> fs.statvfs_result | None:
 def watch_disks(context: BrokerContext, scheduler: Scheduler, server: SocketServer, health: Health) -> None:
     """Call before the server starts. The log manager stops the watch."""
     manager = context.replica_manager
-    disks, gate = manager.disks, StallGate(context)
+    disks, parking = manager.disks, context.parking
     add_gauges(context.metrics, [disks[path] for path in manager.log_manager.log_dirs])
-    context.metrics.gauge("kafka.log", "LogManager", "RequestsWaitingForLogDirectory", gate.__len__)
+    context.metrics.gauge(
+        "kafka.log", "LogManager", "RequestsWaitingForLogDirectory", lambda: parking.counts[Cause.DISK]
+    )
     timeout_ms = context.config.get_int("odradek.disk.stall.timeout.ms")
     if timeout_ms < 0:
         return
     assert manager.reporter is not None
     stalled = StalledReplicas(manager.partitions, context.metadata_cache, manager.delayed, scheduler, manager.reporter)
-    disks.on_blocking, disks.on_change = gate.on_blocking, stalled.on_change
+    disks.on_blocking, disks.on_change = partial(on_blocking, context), stalled.on_change
     disks.watch(manager.log_manager.live_log_dirs, timeout_ms, context.workers)
     disks.crews += [server.relieve, context.workers.relieve]
-    disks.listeners += [stalled.on_check, gate.on_check, partial(release_brokers, disks, server)]
+    disks.listeners += [stalled.on_check, partial(parking.wake, Cause.DISK), partial(release_brokers, disks, server)]
     health.add_warning("slow log directories", lambda: "; ".join(disks.troubles(are_stalled=False)) or None)
     disks.start()

@@ -1,4 +1,4 @@
-"""Builds the purgatories of a broker's subsystems, and the one in which it holds requests."""
+"""Builds the purgatories of a broker's subsystems, and the one in which it parks requests."""
 
 from __future__ import annotations
 
@@ -20,13 +20,12 @@ def start_purgatory(broker: BrokerContext, name: str, **options: Any) -> Purgato
     return Purgatory(name, timer, broker_id=broker.broker_id, metrics=broker.metrics, workers=broker.workers, **options)
 
 
-def start_holds(context: BrokerContext, started: Started) -> None:
+def start_parking(context: BrokerContext, started: Started) -> None:
     """This needs the coordinators."""
-    if not (max_ms := context.config.get_int("odradek.request.hold.max.ms")):
-        return
     holds, purgatory = context.holds, start_purgatory(context, "Hold")
     started.add("held requests", purgatory.shutdown)
-    holds.open(purgatory, max_ms)
+    context.parking.open(purgatory)
+    holds.max_ms = context.config.get_int("odradek.request.hold.max.ms")
     context.internal_topic_listeners.append(lambda name, *_: holds.named_topics.add(name))
     context.producer_ids.on_supplied = partial(holds.wake, PRODUCER_IDS)
     context.txn_coordinator.on_load = lambda number: holds.wake(TopicPartition(TRANSACTION_TOPIC, number))

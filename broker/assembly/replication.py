@@ -11,9 +11,8 @@ from odradek.broker.cluster.metadata_cache import MetadataCache, Node
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.broker.replication.follower.fetcher_manager import FetcherId, FetcherManager
-from odradek.broker.replication.follower.leader_endpoint import FetchSettings
+from odradek.broker.replication.follower.leader_endpoint import FetchSettings, RemoteLeader
 from odradek.broker.replication.follower.metrics import fetcher_meter
-from odradek.broker.replication.follower.quick_leader import QuickLeader
 from odradek.broker.replication.follower.rebuilds import Rebuilds
 from odradek.broker.replication.health.full_disks import FullDisks
 from odradek.broker.replication.health.reports import Reporter
@@ -26,6 +25,7 @@ from odradek.broker.replication.partition_environment import AlterPartitionSende
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.purgatories import DelayedOperations
 from odradek.broker.replication.repair.compaction import removable_below
+from odradek.broker.replication.repair.leftovers import Leftovers
 from odradek.broker.replication.repair.peers import Peers
 from odradek.broker.replication.repair.repairs import Repairs
 from odradek.broker.replication.replica_manager import ReplicaManager
@@ -113,9 +113,9 @@ def make_replica_manager(
         action_queue=action_queue,
         workers=workers,
         report=report,
-        missed_starts=MissedStarts(zk, ThreadExecutor("missed-starts", workers=workers)),
+        missed_starts=MissedStarts(zk, ThreadExecutor("missed-starts", workers=workers), delayed.check_all),
     )
-    _connect_replicas(manager, peers, workers)
+    _connect_replicas(manager, peers, scheduler, workers)
     _connect_controller(manager, reporter, scheduler)
     manager.fetchers.directory_number = partial(_directory_number, log_manager)
     return manager
@@ -141,10 +141,13 @@ def _directory_number(logs: LogManager, tp: TopicPartition) -> int:
     return 0 if log is None else logs.log_dirs.index(log.parent_dir)
 
 
-def _connect_replicas(manager: ReplicaManager, peers: Peers, workers: Workers) -> None:
-    """Compaction and repairs ask the other replicas."""
+def _connect_replicas(manager: ReplicaManager, peers: Peers, scheduler: Scheduler, workers: Workers) -> None:
+    """Compaction, repairs and the deletion of leftovers ask the other replicas."""
     repairs, env = Repairs(manager.partitions, peers, manager.clock, workers), manager.log_manager.env
     manager.peers, manager.repairs = peers, repairs
+    manager.leftovers = Leftovers(
+        manager.log_manager, manager.partitions, manager.metadata_cache, peers, scheduler, workers
+    )
     env.removable_below = partial(removable_below, manager.partitions, peers)
     env.damage_listeners.append(lambda tp: repairs.look_at([tp]))
 
@@ -194,7 +197,7 @@ def _make_fetchers(
 
     def make(fetcher_id: FetcherId, node: Node) -> ReplicaFetcher:
         name = f"ReplicaFetcherThread-{fetcher_id.number}-{fetcher_id.leader_id}"
-        leader = QuickLeader(
+        leader = RemoteLeader(
             node,
             config.broker_id,
             fetcher_id.number,

@@ -141,7 +141,7 @@ class MetadataCache:
         Kafka's brokers name no broker at all in this moment after their start. librdkafka (2.16) then drops every
         address that it has and never connects again. So this broker is there from the beginning, and there is one
         view of the live brokers: what is shown to clients is also what topics are placed on. That nobody places
-        topics on this broker alone because the others are not known yet is the work of `start_gate`.
+        topics on this broker alone because the others are not known yet is the work of `gates/start.py`.
         """
         with self._lock:
             if not self.snapshot.brokers:

@@ -28,7 +28,8 @@ description, type and default, and whether it can change while the broker runs, 
 needs no cluster, and takes patterns such as `'log.retention.*'`.
 
 A key that is *not honoured* is accepted at its default value. Any other value is *rejected*, at startup and in dynamic
-updates, if ignoring it would be unsafe; otherwise the broker logs a *warning*. Unknown keys also cause a warning.
+updates, if ignoring it would be unsafe; otherwise the broker logs a *warning*. Both messages give the reason, as does
+`configs explain`. Unknown keys also cause a warning.
 [Configuration files](../security/configuration-files.md) describes encodings and `${...}` placeholders.
 """
 
@@ -40,28 +41,16 @@ this machine. Write `[::1]` in `listeners` for IPv6, or leave the host empty for
 _DESCRIPTORS = """\
 ## File descriptors
 
-At startup the broker raises its soft limit (`ulimit -n`, `LimitNOFILE`) to the hard limit, divides it as follows, and
-logs how many client connections that allows. `max.connections` applies in addition.
+At startup the broker raises its soft limit (`ulimit -n`, `LimitNOFILE`) to the hard limit, and logs how many client
+connections that allows: by default 600 at a limit of 1,024, and 68,024 at 100,000. `max.connections` applies in
+addition. The rest is kept for ZooKeeper, other brokers, at most 64 HTTP connections, and the log files, which are
+closed and reopened as needed. Listeners and threads that are added dynamically count from the next restart.
 
-| Use | Descriptors |
-|---|---|
-| ZooKeeper, logging, helper processes | 24, and 4 per cleaner thread |
-| Listeners, network threads, log directories | 6, 5 and 1 each |
-| Connections from and to other brokers | 1/16 of the limit each way, at most 4,096 |
-| HTTP connections, and the console's own | 1/32 each, at most 64; none without `odradek.http.port` |
-| Down-converted responses | 1/64, at most 256 |
-| Connections held for exceeding a connection rate | 1/128 per listener, at most 1,000 |
-| Spares, which storage uses if the process runs out anyway | 1/32, at most 32 |
-| Client connections | up to 3/4 of the rest: by default 167 at a limit of 320, 600 at 1,024, 68,024 at 100,000 |
-| Log files | the remainder; files are closed and reopened as needed |
-
-Excess connections are closed, with one warning a minute per listener; HTTP responds with 503. Established connections
-keep working, and brokers have a share of their own. A separate inter-broker listener keeps them from queuing behind
-clients.
+Excess connections are closed, with one warning a minute per listener, and HTTP responds with 503. Established
+connections keep working. A separate inter-broker listener keeps brokers from queuing behind clients.
 
 While unsent fetch responses hold 25% of the log files' share, a consumer gets one partition's records per
-response, and from 70% the retriable `KAFKA_STORAGE_ERROR`. Followers are limited to one partition from 75%.
-Listeners and threads that are added dynamically enter the budget at the next restart.
+response, and from 70% the retriable `KAFKA_STORAGE_ERROR`.
 """
 
 _TOPICS_DIFFER = {"flush.messages", "min.insync.replicas", "retention.ms"}
@@ -175,11 +164,11 @@ def _section(resource: _Resource) -> Iterator[str]:
         yield from _table(heading, ("Key", "Default", "Description"), rows)
     others = [(f"`{key.name}`", _default(key)) for key in honoured if key not in own and key not in different]
     yield from _table("As in Kafka", ("Key", "Default"), others)
-    reasons: dict[tuple[str, str], list[str]] = {}
+    outcomes: dict[str, list[str]] = {}
     for name, row in sorted(resource.unkept.items()):
-        reasons.setdefault((_outcome(row), row.instead), []).append(f"`{name}`")
-    unkept = [(", ".join(names), *reason) for reason, names in reasons.items()]
-    yield from _table("Not honoured", ("Keys", "Another value", "Reason"), unkept)
+        outcomes.setdefault(_outcome(row), []).append(f"`{name}`")
+    unkept = [(outcome, ", ".join(names)) for outcome, names in outcomes.items()]
+    yield from _table("Not honoured", ("Another value", "Keys"), unkept)
 
 
 def _table(heading: str, columns: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> Iterator[str]:

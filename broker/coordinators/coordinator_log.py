@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from struct import Struct
-from typing import Final, Protocol, TypeVar, runtime_checkable
+from typing import Protocol, TypeVar, runtime_checkable
 
-from odradek.log.records.batch import ATTRIBUTES_OFFSET, LOG_OVERHEAD, NO_LEADER_EPOCH, RecordBatch
-from odradek.log.records.checksum import crc32c
+from odradek.log.records.batch import RecordBatch, header_for
 from odradek.log.records.compression.codecs import compress
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.network.protocol.errors import ErrorCode
@@ -18,10 +16,6 @@ Write = tuple[bytes | bytearray, Callable[[ErrorCode, int], None]]
 VerifiedAppend = Callable[[bytes | bytearray, int, int, Callable[[ErrorCode, int], None]], None]
 """Appends a transactional batch at once. It takes the batch, the required acks, the timeout and `on_done`."""
 ALL_REPLICAS = -1
-
-_UNCHECKED: Final = Struct(">qiibI").pack  # the header up to and including the CRC
-_CHECKED: Final = Struct(">hiqqqhii").pack
-_UNCHECKED_LENGTH: Final = ATTRIBUTES_OFFSET - LOG_OVERHEAD
 
 T = TypeVar("T")
 
@@ -79,9 +73,8 @@ class CoordinatorLog(Protocol):
 
 def plain_batch(records: bytes, count: int, now_ms: int, sequence: int, codec: int = 0) -> bytes:
     """A batch without a producer, of `count` encoded records that all have the timestamp `now_ms`."""
-    checked = _CHECKED(codec, count - 1, now_ms, now_ms, -1, -1, sequence, count)
-    checked += compress(codec, records) if codec else records
-    return _UNCHECKED(0, _UNCHECKED_LENGTH + len(checked), NO_LEADER_EPOCH, 2, crc32c(checked)) + checked
+    payload = compress(codec, records) if codec else records
+    return header_for(payload, count, codec, count - 1, now_ms, now_ms, -1, -1, sequence) + payload
 
 
 def in_batches(items: Iterable[T], size_of: Callable[[T], int], limit: int) -> Iterator[list[T]]:

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import filterfalse
-from operator import attrgetter, itemgetter
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable, Iterator, Sequence
+from typing import TYPE_CHECKING
 
 from odradek.broker.coordinators.batch_verification import Ask, Errors, Question
-from odradek.broker.coordinators.coordinator_log import ALL_REPLICAS, Batch, VerifiedAppend, Write
+from odradek.broker.coordinators.coordinator_log import Batch, VerifiedAppend
+from odradek.broker.coordinators.coordinator_log import Write as BatchAndCallback
 from odradek.broker.coordinators.stored_records import StoredBatches
-from odradek.broker.replication.waiting.delayed_appends import waiters_of
-from odradek.log.partition.leader_appends import Run
+from odradek.broker.replication.leader_appender import Place
+from odradek.broker.replication.results import Write
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.producers.entry import VerificationGuard
 from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import RecordBatch
 from odradek.log.topic_partition import TopicPartition
@@ -24,8 +24,6 @@ if TYPE_CHECKING:
 _DEFAULT_MAX_BATCH_BYTES = 1_048_588
 _COORDINATOR = AppendOrigin.COORDINATOR
 _NONE = ErrorCode.NONE
-_BATCH, _SENDER = itemgetter(0), attrgetter("sender")
-_ON_DONE: Final = 1
 _new = tuple.__new__  # a third of the time of a named tuple's constructor
 
 
@@ -81,15 +79,7 @@ class InternalTopic:
         def append(
             batch: bytes | bytearray, required_acks: int, timeout_ms: int, on_done: Callable[[ErrorCode, int], None]
         ) -> None:
-            self._replica_manager.append_records(
-                timeout_ms,
-                required_acks,
-                {tp: batch},
-                AppendOrigin.COORDINATOR,
-                lambda results: on_done(results[tp].error, results[tp].base_offset),
-                internal_topics_allowed=True,
-                guards={} if guard is None else {tp: guard},
-            )
+            self._append(tp, [(batch, on_done)], required_acks, timeout_ms, guard)
 
         def verdict(errors: Errors) -> None:
             proceed(errors.get(tp, _NONE), append)
@@ -101,31 +91,33 @@ class InternalTopic:
         else:
             self._ask(Question(transactional_id, producer_id, producer_epoch, [tp], verdict))
 
-    def append_group(self, partition: int, writes: Sequence[Write], required_acks: int, timeout_ms: int) -> None:
+    def append_group(
+        self, partition: int, writes: Sequence[BatchAndCallback], required_acks: int, timeout_ms: int
+    ) -> None:
         """`append` for several non-transactional batches, which share a write and the wait for the replicas."""
-        tp, appender = _new(TopicPartition, (self.name, partition)), self._replica_manager.appender
-        if not -1 <= required_acks <= 1:
-            for _, on_done in writes:
+        self._append(_new(TopicPartition, (self.name, partition)), writes, required_acks, timeout_ms, None)
+
+    def _append(
+        self,
+        tp: TopicPartition,
+        batches: Sequence[BatchAndCallback],
+        acks: int,
+        timeout_ms: int,
+        guard: VerificationGuard | None,
+    ) -> None:
+        if not -1 <= acks <= 1:
+            for _, on_done in batches:
                 on_done(ErrorCode.INVALID_REQUIRED_ACKS, -1)
             return
-        # The sender of a batch is its place in `writes`.
-        run = Run(_COORDINATOR, _always if required_acks == ALL_REPLICAS else _never)
-        is_replicated = appender.append_records(tp, run, enumerate(map(_BATCH, writes)))
-        written: Iterable[int] = run.batches
-        if run.aside:
-            for number in filter(run.has_failed, run.aside):
-                writes[number][_ON_DONE](appender.result_of(run, number).error, -1)
-            written = filterfalse(run.has_failed, run.batches)
-        if is_replicated or not (required_acks == ALL_REPLICAS or (required_acks and run.awaits_flush)):
-            _call_back(writes, run, written, _NONE)
-        elif waiters := waiters_of(run):
-            appender.await_replication(
-                tp,
-                waiters,
-                timeout_ms,
-                lambda done, error: _call_back(writes, run, map(_SENDER, done), error),
-                required_acks,
-            )
+        appender, writes = self._replica_manager.appender, []
+        place = Place(tp, self._replica_manager.partitions)
+        for batch, on_done in batches:
+            write = Write(acks, timeout_ms, on_done)
+            write.batches[place] = place.check(batch, _COORDINATOR)
+            writes.append(write)
+        if guard is not None:
+            writes[0].guards = {place: guard}
+        appender.await_replicas(writes, appender.append(writes, _COORDINATOR), _call_back)
 
     def read(self, partition: int, buffer_bytes: int) -> Iterator[Batch]:
         """All batches of the partition, `buffer_bytes` at a time. Raises LookupError without a local log."""
@@ -140,7 +132,7 @@ class InternalTopic:
 
     def is_local(self, partition: int) -> bool:
         """Whether this broker has the partition's log."""
-        return self._log(partition) is not None
+        return self._replica_manager.partitions.log_of(self.name, partition) is not None
 
     def max_batch_bytes(self, partition: int) -> int:
         """The topic's `max.message.bytes` (the default's without a local log)."""
@@ -151,20 +143,13 @@ class InternalTopic:
         return self._replica_manager.partitions.log_of(self.name, partition)
 
 
-def _always(_: object) -> bool:
-    return True
-
-
-def _never(_: object) -> bool:
-    return False
-
-
-def _call_back(writes: Sequence[Write], run: Run, numbers: Iterable[int], error: ErrorCode) -> None:
+def _call_back(writes: Sequence[Write]) -> None:
     """Every callback runs; the first that fails has its exception raised afterwards."""
     failure = None
-    for number in numbers:
+    for write in writes:
         try:
-            writes[number][_ON_DONE](error, run.offsets[number])
+            (result,) = write.results.values()
+            write.sender(result.error, result.base_offset)
         except Exception as raised:
             failure = failure or raised
     if failure is not None:

@@ -10,8 +10,7 @@ from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError
 from odradek.log.partition.damage import damage_of, suspect
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records.scan.bulk import Scan, scans
-from odradek.log.records.scan.python_bulk import HEADERS, VALUES
+from odradek.log.records.scan.bulk import HEADERS, VALUES, Scan, scans
 from odradek.platform.disk import awaited
 from odradek.timer.pacing import give_way
 

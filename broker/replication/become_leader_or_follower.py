@@ -423,6 +423,10 @@ class RoleChanges:
                 ],
             )
 
+    def delete(self, tp: TopicPartition, leader_epoch: int, on_stopped: Callable[[TopicPartition, int], None]) -> None:
+        """Apply a StopReplica that this broker has missed. Call it in the lane of the log's directory."""
+        self._stop_all([(tp, leader_epoch, True)], {}, on_stopped)
+
     def _stop_all(
         self,
         states: list[tuple[TopicPartition, int, bool]],

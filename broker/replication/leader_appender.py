@@ -1,35 +1,43 @@
-"""Appends to partitions that this broker leads: the write, its metrics, and the wait for the in-sync replicas."""
+"""Appends of producers, coordinators and markers to the partitions that this broker leads, and their waits."""
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from bisect import insort
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Any, Final, NamedTuple, Protocol
+from itertools import filterfalse
+from operator import attrgetter, itemgetter
+from typing import Any, Final, Protocol
 
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.purgatories import DelayedOperations
-from odradek.broker.replication.results import PartitionAppendResult
+from odradek.broker.replication.results import AppendResult, Target, Write
 from odradek.broker.replication.waiting.action_queue import ActionQueue
-from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, ReplicatedCallback, Waiter
-from odradek.broker.replication.waiting.delayed_produce import DelayedProduce, ProduceCallback
+from odradek.broker.replication.waiting.delayed_produce import DelayedProduce, Done, Terms, Waiter
 from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.errors import DecompressionError, LogError, UnknownCompressionError
 from odradek.log.partition.leader_appends import LogAppendInfo, Run
-from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.producers.entry import VerificationGuard
-from odradek.log.records.append_types import AppendOrigin, drop_frames
+from odradek.log.records.append_types import AppendOrigin, drop_frames, refused, sent_bytes
+from odradek.log.records.budget import Budget
+from odradek.log.records.checked import CheckedBatch
+from odradek.log.records.validation.batch_checks import check_batch, check_own
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 
 logger = logging.getLogger("broker.replication.replica_manager")
 
+_COORDINATOR: Final = AppendOrigin.COORDINATOR
 _NONE: Final = ErrorCode.NONE
-_REPLICATED: Final = True, _NONE
 _PRODUCER_STATE = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOWN_PRODUCER_ID})
 """With these errors a producer is told the log start offset, which shows whether retention has removed its records."""
+_IS_WAITING, _LAST_OFFSET = attrgetter("waiting"), itemgetter(0)
+_new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
+
+Waits = dict[Terms, list[Waiter]]
+"""The written batches that wait for the replicas or for a sync."""
 
 
 def refusal_of(topic: str | None, required_acks: int, internal_topics_allowed: bool) -> ErrorCode | None:
@@ -62,17 +70,34 @@ class Guard(Protocol):
         """Whether `size` bytes fit now. If not, `wake` is called when it is worth asking again."""
 
 
-class Write(NamedTuple):
-    """Records for several partitions, whose results go to one callback. See `ReplicaManager.append_records`."""
+class Place:
+    """The `Target` of a write that the broker makes itself."""
 
-    entries: Mapping[TopicPartition, Any]
-    callback: ProduceCallback
-    guards: Mapping[TopicPartition, VerificationGuard]
-    transaction_version: int
+    __slots__ = ("log", "partition", "tp")
+
+    def __init__(self, tp: TopicPartition, partitions: Partitions) -> None:
+        self.tp = tp
+        partition = self.partition = partitions.get(tp)
+        self.log = None if partition is None else partition.log
+
+    def check(self, records: Any, origin: AppendOrigin) -> CheckedBatch:
+        """Check records, whatever that costs, and without a lock. A fault fails their append."""
+        log = self.log
+        if log is None:  # the append replaces this with the partition's own error
+            return refused(records, ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
+        try:
+            return (origin is _COORDINATOR and check_own(records, log.local.config)) or check_batch(
+                records, origin, log.local.config, Budget(log.env.clock.wall_ms(), log.env.clock.monotonic_ns)
+            )
+        except Exception as error:
+            return refused(records, error)
 
 
 class LeaderAppender:
-    """Thread-safe. Purgatory checks go on the action queue, because the caller may hold locks."""
+    """The one way to the log of a leader: `append`, and then `await_replicas`.
+
+    Thread-safe. Purgatory checks go on the action queue, because the caller may hold locks.
+    """
 
     def __init__(
         self, partitions: Partitions, delayed: DelayedOperations, metrics: ReplicaMetrics, action_queue: ActionQueue
@@ -85,73 +110,62 @@ class LeaderAppender:
         self._metrics = metrics
         self._action_queue = action_queue
 
-    def refuse(self, tp: TopicPartition, refusal: ErrorCode, size: int) -> PartitionAppendResult:
+    def refuse(self, tp: TopicPartition, refusal: ErrorCode, size: int) -> AppendResult:
         """The result for `size` bytes that may not be appended. As in Kafka, invalid acks count for no topic."""
         if refusal is not ErrorCode.INVALID_REQUIRED_ACKS:
             self._metrics.append_failed(tp.topic, refusal, size)
-        return PartitionAppendResult(refusal)
+        return AppendResult(refusal)
 
-    def append_writes(
-        self,
-        timeout_ms: int,
-        required_acks: int,
-        writes: Sequence[Write],
-        origin: AppendOrigin,
-        allows_internal: bool,
-        is_given_up: Callable[[], bool] | None = None,
-    ) -> None:
-        """Append with one run for each partition, and acknowledge each write. A sender is its place in `writes`.
+    def append(
+        self, writes: Sequence[Write], origin: AppendOrigin, is_given_up: Callable[[], bool] | None = None
+    ) -> Waits:
+        """Write each partition's batches together, and give every write its results.
 
         `is_given_up` is asked after a disk has been slow; if so, the remaining partitions are not written.
         """
-        disks = self.availability.disks
-        slow_checks = disks.slow_checks
-        sent: dict[TopicPartition, dict[int, Any]] = {}
-        for number, write in enumerate(writes):
-            for tp, records in write.entries.items():
-                sent.setdefault(tp, {})[number] = records
-        versions = {number: write.transaction_version for number, write in enumerate(writes)}
-        guarded = [(number, write.guards) for number, write in enumerate(writes) if write.guards]
-        results: list[dict[TopicPartition, PartitionAppendResult]] = [{} for _ in writes]
-        are_replicated, awaits_flush = True, False
-        for tp, batches in sent.items():
-            refusal = refusal_of(tp.topic, required_acks, allows_internal)
-            if disks.slow_checks != slow_checks and is_given_up is not None and is_given_up():
-                refusal = ErrorCode.REQUEST_TIMED_OUT
-            if refusal is not None:
-                for number, records in batches.items():
-                    results[number][tp] = self.refuse(tp, refusal, len(records))
-                continue
-            run = Run(origin, lambda _: required_acks == -1)
-            run.guards, run.transaction_versions = {number: guards.get(tp) for number, guards in guarded}, versions
-            are_replicated &= self.append_records(tp, run, batches.items())
-            awaits_flush |= run.awaits_flush
-            for number in batches:
-                result = results[number][tp] = self.result_of(run, number)
-                if run.batches[number].memory_bytes and not result.error:
-                    result.conversion = run.info(number).conversion
-        for write, of_write in zip(writes, results, strict=True):
-            if are_replicated:
-                write.callback(of_write)
-            elif awaits_flush and required_acks == 1:
-                self._wait(timeout_ms, required_acks, of_write, write.callback)
+        runs: dict[Target, Run] = {}
+        for write in writes:
+            for target, batch in write.batches.items():
+                if target not in runs:
+                    runs[target] = Run(origin, _needs_all_replicas)
+                runs[target].batches[write] = batch
+            if write.guards or write.transaction_version:
+                _add_transaction(write, runs)
+        availability = self.availability
+        fence, slow_checks = availability.fence, availability.disks.slow_checks
+        for target, run in runs.items():
+            if is_given_up is not None and availability.disks.slow_checks != slow_checks and is_given_up():
+                run.fail(ApiError(ErrorCode.REQUEST_TIMED_OUT))
+                self._count_each(target.tp, run)
             else:
-                self.acknowledge(timeout_ms, required_acks, of_write, write.callback)
+                self._append_run(target.tp, run, target.partition)
+        # A coordinator's writes need no such check: they wait for the replicas, which have a new leader.
+        if availability.fence != fence and origin is AppendOrigin.CLIENT:
+            self._fail_fenced(runs, fence)
+        return _hand_out(runs)
 
-    def append_records(self, tp: TopicPartition, run: Run, sent: Iterable[tuple[Any, Any]]) -> bool:
-        """`append_run` for senders and their records, which are checked here."""
-        partition = self._partitions.get(tp)
-        run.add(sent, self._log_for(tp, partition))
-        return self.append_run(tp, run, partition)
+    def await_replicas(self, writes: Sequence[Write], waits: Waits, done: Done) -> None:
+        """Pass each write to `done` once, when its results are final: at once, or later on any thread."""
+        if not waits:
+            done(writes)
+            return
+        finished = list(filterfalse(_IS_WAITING, writes))
+        try:
+            for terms, waiters in waits.items():
+                operation = DelayedProduce(terms, waiters, done, self._partitions, self._metrics)
+                self._delayed.produce.try_complete_else_watch(operation, (terms[0].tp,), has_looked=True)
+        finally:
+            if finished:
+                done(finished)
 
-    def _log_for(self, tp: TopicPartition, partition: Partition | None) -> PartitionLog | Exception:
-        """The log to check records for. An append replaces the error with the partition's own."""
-        partition = partition or self._partitions.get(tp)
-        log = None if partition is None else partition.log
-        return ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER) if log is None else log
+    def _fail_fenced(self, runs: dict[Target, Run], fence: int) -> None:
+        """Fail the partitions that were fenced since `fence`, also those written before the call that hung."""
+        for target, run in runs.items():
+            if self.availability.is_fenced(target.tp, target.partition, fence):
+                written = filterfalse(run.has_failed, run.batches)
+                run.aside |= dict.fromkeys(written, ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
 
-    def append_run(self, tp: TopicPartition, run: Run, partition: Partition | None) -> bool:
-        """Append checked batches. Returns whether those that were written are replicated already."""
+    def _append_run(self, tp: TopicPartition, run: Run, partition: Partition | None) -> None:
         try:
             partition = partition or self._partitions.get_or_raise(tp)
             if self.availability.disks.is_blocking:
@@ -160,28 +174,29 @@ class LeaderAppender:
                 moved = _append_the_others(partition, run, refusals)
             else:
                 moved = partition.append_run(run)
-            is_replicated = moved and partition.has_enough_replicas(run.end_offset) == _REPLICATED
         except Exception as error:
             run.fail(error)
-            moved = is_replicated = False
+            moved = False
         if self._delayed.is_watched(tp):
             # Followers wait for the log end, consumers and producers for the high watermark.
             check = self._delayed.check_all if moved else self._delayed.fetch.check_and_complete
             self._action_queue.add(partial(check, tp))
         if run.aside:
-            for sender in run.batches:
-                self._count(tp, run, sender)
-            for outcome in run.aside.values():
-                if isinstance(outcome, Exception):
-                    drop_frames(outcome)
+            self._count_each(tp, run)
         else:
             self._metrics.appended(tp.topic, run.size, run.end_offset - run.first_offset, len(run.batches))
-        return is_replicated
+
+    def _count_each(self, tp: TopicPartition, run: Run) -> None:
+        for sender in run.batches:
+            self._count(tp, run, sender)
+        for outcome in run.aside.values():
+            if isinstance(outcome, Exception):
+                drop_frames(outcome)
 
     def _count(self, tp: TopicPartition, run: Run, sender: Any) -> None:
         outcome, batch = run.aside.get(sender), run.batches[sender]
         if not isinstance(outcome, Exception):
-            self._metrics.appended(tp.topic, batch.sent_bytes, batch.last_offset_delta + 1)
+            self._metrics.appended(tp.topic, sent_bytes(batch), batch.last_offset_delta + 1)
             if outcome is not None and outcome.conversion is not None:
                 self._metrics.produce_converted(tp.topic, outcome.conversion.records)
             return
@@ -190,55 +205,46 @@ class LeaderAppender:
             # Bytes that cannot be decompressed are the producer's fault, not one of this code.
             of_client = isinstance(outcome, DecompressionError | UnknownCompressionError)
             logger.error("append to %s failed: %s", tp, outcome, exc_info=None if of_client else outcome)
-        self._metrics.append_failed(tp.topic, code, batch.sent_bytes)
+        self._metrics.append_failed(tp.topic, code, sent_bytes(batch))
         if isinstance(outcome, LogError):
             self._metrics.refused(outcome.faults)
 
-    def result_of(self, run: Run, sender: Any) -> PartitionAppendResult:
-        """The outcome of a batch in the terms of a response. The last offset is known while the run has the batch."""
-        if sender in run.aside:
-            return _as_result(run.aside[sender], run.log_start_offset)
-        first, batch = run.offsets[sender], run.batches.get(sender)
-        return PartitionAppendResult(
-            _NONE, first, first + batch.last_offset_delta if batch else -1, -1, run.log_start_offset
-        )
 
-    def acknowledge(
-        self,
-        timeout_ms: int,
-        required_acks: int,
-        results: dict[TopicPartition, PartitionAppendResult],
-        callback: ProduceCallback,
-    ) -> None:
-        """Call back with the results of one request, with acks=all once each of its partitions is replicated."""
-        if required_acks == -1:
-            for tp, result in results.items():
-                if result.error is _NONE and not self.is_replicated(tp, result.last_offset):
-                    self._wait(timeout_ms, required_acks, results, callback)
-                    return
-        callback(results)
+def _needs_all_replicas(write: Write) -> bool:
+    return write.acks == -1
 
-    def _wait(
-        self,
-        timeout_ms: int,
-        acks: int,
-        results: dict[TopicPartition, PartitionAppendResult],
-        callback: ProduceCallback,
-    ) -> None:
-        operation = DelayedProduce(timeout_ms, results, self._partitions, self._metrics, callback, acks)
-        self._delayed.produce.try_complete_else_watch(operation, list(results))
 
-    def await_replication(
-        self, tp: TopicPartition, group: list[Waiter], timeout_ms: int, callback: ReplicatedCallback, acks: int
-    ) -> None:
-        """Call back for written batches of separate requests, given in log order, as the replicas reach them."""
-        operation = DelayedAppends(timeout_ms, tp, group, self._partitions, self._metrics, callback, acks)
-        self._delayed.produce.try_complete_else_watch(operation, (tp,), has_looked=True)
+def _add_transaction(write: Write, runs: dict[Target, Run]) -> None:
+    for target in write.batches:
+        run = runs[target]
+        if write.transaction_version:
+            run.transaction_versions = {**run.transaction_versions, write: write.transaction_version}
+        if write.guards and target in write.guards:
+            run.guards = {**run.guards, write: write.guards[target]}
 
-    def is_replicated(self, tp: TopicPartition, last_offset: int) -> bool:
-        """Whether an append with acks=all up to this offset has succeeded already."""
-        partition = self._partitions.get(tp)
-        return partition is not None and partition.has_enough_replicas(last_offset + 1) == _REPLICATED
+
+def _hand_out(runs: dict[Target, Run]) -> Waits:
+    """Give the writes their results. Returns the batches that have to wait, in log order for each partition."""
+    waits: Waits = {}
+    for target, run in runs.items():
+        offsets, aside, may_wait = run.offsets, run.aside, not run.is_replicated
+        for write, batch in run.batches.items():
+            if write not in aside:
+                write.results[target] = _new(AppendResult, (_NONE, offsets[write], -1, run.log_start_offset, (), None))
+            else:
+                result = write.results[target] = _as_result(aside[write], run.log_start_offset)
+                if result.error:
+                    write.has_failed = True
+                    continue
+            if may_wait and (write.acks == -1 or (write.acks and run.awaits_flush)):
+                write.waiting += 1
+                waiters = waits.setdefault((target, write.acks, write.timeout_ms), [])
+                waiter = offsets[write] + batch.last_offset_delta, write
+                if aside:  # a repeated batch has the offsets of its first append
+                    insort(waiters, waiter, key=_LAST_OFFSET)
+                else:
+                    waiters.append(waiter)
+    return waits
 
 
 def _append_the_others(partition: Partition, run: Run, refusals: Mapping[Any, Exception]) -> bool:
@@ -251,17 +257,13 @@ def _append_the_others(partition: Partition, run: Run, refusals: Mapping[Any, Ex
         run.aside |= refusals
 
 
-def _as_result(outcome: LogAppendInfo | Exception, log_start_offset: int) -> PartitionAppendResult:
-    if isinstance(outcome, Exception):
-        code, message = error_of(outcome)
-        if isinstance(outcome, DiskFullError):
-            return PartitionAppendResult(code, error_message=message)
-        record_errors: Sequence[Any] = getattr(outcome, "record_errors", ())
-        if not record_errors:  # another message goes to the producer only if it says what is wrong with its records
-            return PartitionAppendResult(code, -1, -1, -1, log_start_offset if code in _PRODUCER_STATE else -1)
-        return PartitionAppendResult(code, -1, -1, -1, log_start_offset, record_errors, message)
-    result = PartitionAppendResult(
-        _NONE, outcome.first_offset, outcome.last_offset, outcome.log_append_time, outcome.log_start_offset
-    )
-    result.conversion = outcome.conversion
-    return result
+def _as_result(outcome: LogAppendInfo | Exception, log_start_offset: int) -> AppendResult:
+    if not isinstance(outcome, Exception):
+        return AppendResult(_NONE, outcome.first_offset, outcome.log_append_time, outcome.log_start_offset)
+    code, message = error_of(outcome)
+    if isinstance(outcome, DiskFullError):
+        return AppendResult(code, error_message=message)
+    record_errors: Sequence[Any] = getattr(outcome, "record_errors", ())
+    if not record_errors:  # another message goes to the producer only if it says what is wrong with its records
+        return AppendResult(code, log_start_offset=log_start_offset if code in _PRODUCER_STATE else -1)
+    return AppendResult(code, -1, -1, log_start_offset, record_errors, message)

@@ -20,6 +20,7 @@ from odradek.broker.replication.replica.history import history_at_adoption, stor
 from odradek.broker.replication.replica.machine import Replica
 from odradek.broker.replication.replica.start import prepare_start_to_follow, take_over_start
 from odradek.broker.replication.replica.state import StoreWait
+from odradek.broker.replication.replica.syncs import LeaderSyncs
 from odradek.controller.elections.quorum import machines_of, spanned, spare
 from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.deletion.cuts import keep_gap, start_after_remote
@@ -30,7 +31,7 @@ from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.partition.local.changes import Changes
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records.append_types import CheckedBatch
+from odradek.log.records.checked import CheckedBatch
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
@@ -45,12 +46,10 @@ NO_EPOCH = -1
 _NOT_YET, _ENOUGH = (False, ErrorCode.NONE), (True, ErrorCode.NONE)
 
 
-class Partition:
+class Partition(LeaderSyncs):
     """Public attributes are for reading by others under `lock`, or as a hint without it."""
 
     __slots__ = (
-        "_flush_end",
-        "_is_syncing",
         "adding_replicas",
         "assignment",
         "changes",
@@ -58,7 +57,6 @@ class Partition:
         "default_min_isr",
         "environment",
         "future_log",
-        "is_on_one_machine",
         "isr_state",
         "leader_epoch_start_offset",
         "lock",
@@ -73,8 +71,9 @@ class Partition:
     )
 
     def __init__(self, topic_partition: TopicPartition, environment: PartitionEnvironment) -> None:
+        super().__init__()
         self.topic_partition = topic_partition
-        self.environment = environment
+        self.environment: PartitionEnvironment = environment
         self.lock = TracedLock()
         self.log: PartitionLog | None = None
         self.future_log: PartitionLog | None = None
@@ -89,9 +88,6 @@ class Partition:
         self.default_min_isr = 1
         self.isr_state: IsrState = CommittedIsr(())
         self.remote_replicas: dict[int, RemoteReplica] = {}
-        self.is_on_one_machine = False
-        self._flush_end = 0  # `flush.messages` has asked for a sync up to here
-        self._is_syncing = False
         self.changes = Changes()
         """Its log announces through it too."""
         self.replica = Replica(topic_partition, self.changes)
@@ -137,12 +133,18 @@ class Partition:
 
     @property
     def is_under_min_isr(self) -> bool:
-        return self.is_leader and (log := self.log) is not None and self.spare_replicas(log, self.isr_state.isr) < 0
+        return self.is_leader and (log := self.log) is not None and not self.suffice(log, self.isr_state.isr)
+
+    def suffice(self, log: PartitionLog, members: Collection[int]) -> bool:
+        """Whether a leader can commit with these `members`."""
+        min_isr = log.local.config.min_insync_replicas or self.default_min_isr
+        if self.replica.state.machines is None and min_isr <= len(members):
+            return True
+        return self.spare_replicas(log, members) >= 0
 
     def spare_replicas(self, log: PartitionLog, members: Collection[int]) -> int:
         """Returns how many more `members` there are than a leader needs to commit."""
-        min_isr = log.local.config.min_insync_replicas or self.default_min_isr
-        return spare(members, min_isr, len(self.remote_replicas) + 1, self.replica.state.machines)
+        return spare(members, self.min_isr(log), len(self.remote_replicas) + 1, self.replica.state.machines)
 
     @property
     def is_under_replicated(self) -> bool:
@@ -332,19 +334,27 @@ class Partition:
         if (log := self._led_log()).metadata_dirty:
             log.maybe_flush_metadata_file()
         with self.lock:
-            log, epoch, in_sync = self._led_log(), self.replica.leader_epoch, len(self.isr_state.isr)
-            has_enough = not self.remote_replicas or self.spare_replicas(log, self.isr_state.isr) >= 0
-            write_run(log, run, run.batches if has_enough else self._below_min_isr(run, log), epoch)
+            if self.log is not log or not self.replica.takes_writes:
+                log = self._led_log()
+            has_enough = not self.remote_replicas or self.suffice(log, self.isr_state.isr)
+            write_run(log, run, run.batches if has_enough else self._below_min_isr(run, log), self.replica.leader_epoch)
             if run.aside and all(map(run.has_failed, run.batches)):
                 return False
-            if self.remote_replicas and not all(map(run.needs_all_replicas, run.batches)):
-                self.replica.acknowledged.note_append(log, is_exposed=not has_enough)
             if is_flush_due(log):
                 run.awaits_flush, self._flush_end = True, run.end_offset
-            reached = self._reached_by_disk(log)
             if not self.remote_replicas:
-                return self._advance_alone(log, reached)
-            return in_sync == 1 and self.maybe_advance_high_watermark()  # no follower has the records yet
+                reached = self._reached_by_disk(log)
+                if self.isr_state.maximal.issubset(self.assignment) and log.maybe_increment_high_watermark(reached):
+                    run.is_replicated = reached.message_offset >= run.end_offset
+                    return True
+                return False
+            if not all(map(run.needs_all_replicas, run.batches)):
+                self.replica.acknowledged.note_append(log, is_exposed=not has_enough)
+            self._reached_by_disk(log)  # a sync that is due begins at once
+            if len(self.isr_state.isr) > 1 or not self.maybe_advance_high_watermark():  # no follower has the records
+                return False
+            run.is_replicated = self.has_enough_replicas(run.end_offset) == _ENOUGH
+            return True
 
     def _led_log(self) -> PartitionLog:
         log = self.log
@@ -476,29 +486,7 @@ class Partition:
         log = self.log
         if log is None or not self.replica.is_leader:
             return True, ErrorCode.NOT_LEADER_OR_FOLLOWER
-        return _ENOUGH if log.local.synced.message_offset >= min(required_offset, self._flush_end) else _NOT_YET
-
-    # ------------------------------------------------------------------ the leader's own disk
-
-    def _reached_by_disk(self, log: PartitionLog) -> LogOffsetMetadata:
-        """Under `lock`: how far the disk lets the high watermark go. If that is not the log end, a sync is under way.
-
-        Where one machine has all replicas, its disk acts as a follower. Otherwise only `flush.messages` waits for it.
-        """
-        local = log.local
-        required = local.end[0] if local.config.syncs_sole_copy and self.is_on_one_machine else self._flush_end
-        if local.synced[0] >= required or local.synced[0] >= local.end[0]:
-            return local.end
-        if not self._is_syncing and not log.has_failed:
-            self._is_syncing = True
-            self.environment.sync_soon(self, log)
-        return local.synced
-
-    def end_sync(self) -> None:
-        """Move the high watermark after a sync, and begin the next for what was appended meanwhile."""
-        with self.lock:
-            self._is_syncing = False
-            self.maybe_advance_high_watermark()
+        return _ENOUGH if self._is_flushed(log, required_offset) else _NOT_YET
 
     # ------------------------------------------------------------------ high watermark
 
@@ -512,31 +500,28 @@ class Partition:
         log = self.log
         if log is None or not self.replica.is_leader:
             return False
-        candidate = self._reached_by_disk(log)
-        if not self.remote_replicas:
-            return self._advance_alone(log, candidate)
-        maximal = self.isr_state.maximal
-        if not maximal.issubset(self.assignment):
-            return False
-        if self.is_under_min_isr or self.replica.state.has_eligible:
-            return False
-        environment = self.environment
-        leader_end = log.local.end[0]
-        now = -1
+        candidate, maximal = self._reached_by_disk(log), self.isr_state.maximal
         for broker_id, replica in self.remote_replicas.items():
-            if replica.log_end_offset >= candidate.message_offset:
-                continue
-            if broker_id not in maximal:
-                now = now if now >= 0 else environment.clock.wall_ms()
-                caught_up = replica.is_caught_up(leader_end, now, environment.lag_time_max_ms)
-                if not (caught_up and environment.is_alive(broker_id)):
-                    continue
-            candidate = replica.log_end_offset_metadata
-        return candidate.message_offset >= 0 and log.maybe_increment_high_watermark(candidate) is not None
+            if replica.log_end_offset < candidate.message_offset and (broker_id in maximal or self._is_near(replica)):
+                candidate = replica.log_end_offset_metadata
+        if not (log.is_above_high_watermark(candidate) and maximal.issubset(self.assignment)):
+            return False
+        if self.remote_replicas and (self.replica.state.has_eligible or not self.suffice(log, self.isr_state.isr)):
+            return False
+        return log.maybe_increment_high_watermark(candidate) is not None
 
-    def _advance_alone(self, log: PartitionLog, mark: LogOffsetMetadata) -> bool:
-        """`maybe_advance_high_watermark` up to `mark`, for a leader without followers."""
-        return self.isr_state.maximal.issubset(self.assignment) and log.maybe_increment_high_watermark(mark) is not None
+    def _is_near(self, replica: RemoteReplica) -> bool:
+        """Whether a replica outside the ISR is alive and caught up."""
+        assert self.log is not None
+        environment = self.environment
+        now_ms, lag_ms = environment.clock.wall_ms(), environment.lag_time_max_ms
+        return replica.is_caught_up(self.log.log_end_offset, now_ms, lag_ms) and environment.is_alive(replica.broker_id)
+
+    def end_sync(self) -> None:
+        """Move the high watermark after a sync, and begin the next for what was appended meanwhile."""
+        with self.lock:
+            self._is_syncing = False
+            self.maybe_advance_high_watermark()
 
     def recheck_high_watermark(self) -> None:
         """Move the high watermark where only time, or the end of a broker, has freed it: no fetch need ever follow."""

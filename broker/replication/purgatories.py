@@ -8,7 +8,7 @@ from typing import TypeVar
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.kept import KeptPurgatory
 from odradek.timer.metrics import Metrics
-from odradek.timer.purgatory import DelayedOperation, Purgatory, Watched
+from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.timer import Timer
 from odradek.timer.worker import Workers
 
@@ -37,16 +37,20 @@ class DelayedOperations:
         self.delete_records = purgatory("DeleteRecords", Purgatory[DelayedOperation])
         self.elect_leader = purgatory("ElectLeader", Purgatory[DelayedOperation])
         self.share_fetch: Purgatory[DelayedOperation] | None = None
-        self._has_operations = Watched(self.fetch, self.produce, self.delete_records)
 
     def is_watched(self, key: TopicPartition) -> bool:
         """Whether `check_all` of a partition has anything to look at."""
-        return key in self.fetch.due or self._has_operations(key)
+        return (
+            key in self.fetch.due
+            or key in self.produce.by_key
+            or key in self.fetch.by_key
+            or key in self.delete_records.by_key
+            or (self.share_fetch is not None and key in self.share_fetch.by_key)
+        )
 
     def add_share_fetch(self, purgatory: Purgatory[DelayedOperation]) -> None:
         """Check this one too from now on. A broker has it only once it has had a share consumer."""
         self.share_fetch = purgatory
-        self._has_operations = Watched(self.fetch, self.produce, self.delete_records, purgatory)
 
     @property
     def num_delete_records(self) -> int:

@@ -25,7 +25,7 @@ from odradek.broker.replication.leader.drains import Drains
 from odradek.broker.replication.leader.isr_changes import check_front, maybe_shrink_isr, release_eligible
 from odradek.broker.replication.leader.missed_starts import MissedStarts
 from odradek.broker.replication.leader.replica_selector import ReplicaSelector
-from odradek.broker.replication.leader_appender import LeaderAppender, Write
+from odradek.broker.replication.leader_appender import LeaderAppender, Place, refusal_of
 from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.log_dirs.high_watermarks import HighWatermarkCheckpoints
 from odradek.broker.replication.log_dirs.moves import LogDirMoves
@@ -34,17 +34,15 @@ from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partition_environment import AlterPartitionSender, IsrMeters
 from odradek.broker.replication.partitions import OFFLINE, Partitions
 from odradek.broker.replication.purgatories import DelayedOperations
+from odradek.broker.replication.repair.leftovers import Leftovers
 from odradek.broker.replication.repair.peers import Peers
 from odradek.broker.replication.repair.repairs import Repairs
 from odradek.broker.replication.replica import events
 from odradek.broker.replication.replica.remote_tier import RemoteTier
-from odradek.broker.replication.results import (
-    DeleteRecordsResult,
-)
+from odradek.broker.replication.results import AppendResult, Write
 from odradek.broker.replication.throttle import ReplicaTraffic
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.replication.waiting.delayed_delete_records import DelayedDeleteRecords, DeleteRecordsCallback
-from odradek.broker.replication.waiting.delayed_produce import ProduceCallback
 from odradek.log.directory.log_dir import Lane
 from odradek.log.errors import StorageError
 from odradek.log.management.manager import LogManager
@@ -119,7 +117,8 @@ class ReplicaManager:
         """Both are set at the start of a broker that has a remote store."""
         self.peers: Peers | None = None
         self.repairs: Repairs | None = None
-        """Both are set where brokers can reach each other."""
+        self.leftovers: Leftovers | None = None
+        """These are set where brokers can reach each other."""
         self.is_shutting_down = False
         self.membership = Membership()
         self._scheduler = scheduler
@@ -178,6 +177,8 @@ class ReplicaManager:
         self.disks.drain()
         if self.repairs is not None:
             self.repairs.shutdown()
+        if self.leftovers is not None:
+            self.leftovers.shutdown()
         if self.missed_starts is not None:
             self.missed_starts.shutdown()
         self.fetchers.shutdown()
@@ -195,12 +196,9 @@ class ReplicaManager:
             release_eligible(partition)
             check_front(partition)
             partition.recheck_high_watermark()
-        self._share_starts(self.partitions.leaders())
-        self._missed_news.look(self.fetchers.failed)
-
-    def _share_starts(self, partitions: Iterable[Partition]) -> None:
         if self.missed_starts is not None:
-            self.missed_starts.look_at(partitions)
+            self.missed_starts.look_at(self.partitions.leaders())
+        self._missed_news.look(self.fetchers.failed)
 
     def on_described(self, described: Iterable[TopicPartition]) -> None:
         """Under the state change lock, after UpdateMetadata: replicas that have joined an ISR are in doubt no more."""
@@ -342,20 +340,25 @@ class ReplicaManager:
         required_acks: int,
         entries: Mapping[TopicPartition, Any],
         origin: AppendOrigin,
-        callback: ProduceCallback,
+        callback: Callable[[dict[TopicPartition, AppendResult]], None],
         internal_topics_allowed: bool = False,
         guards: Mapping[TopicPartition, VerificationGuard] | None = None,
-        transaction_version: int = 0,
     ) -> None:
-        """Append to local leaders; `callback` gets one result a partition, at once or when acks=all is satisfied.
-
-        `guards` prove that transactional batches were verified with their coordinator (KIP-890).
-        `transaction_version` is that of markers.
-
-        Purgatory checks that the append calls for are put on the action queue: the caller may hold locks.
-        """
-        write = Write(entries, callback, guards or {}, transaction_version)
-        self.appender.append_writes(timeout_ms, required_acks, [write], origin, internal_topics_allowed)
+        """Check records and pass them to the appender as one `Write`. `callback` gets its final results."""
+        appender, write = self.appender, Write(required_acks, timeout_ms)
+        for tp, records in entries.items():
+            place = Place(tp, self.partitions)
+            if refusal := refusal_of(tp.topic, required_acks, internal_topics_allowed):
+                write.fail(place, appender.refuse(tp, refusal, len(records)))
+            else:
+                write.batches[place] = place.check(records, origin)
+        if guards:
+            write.guards = {place: guards[place.tp] for place in write.batches if place.tp in guards}
+        waits = appender.append((write,), origin)
+        write.batches.clear()
+        appender.await_replicas(
+            (write,), waits, lambda _: callback({place.tp: result for place, result in write.results.items()})
+        )
 
     def sync_soon(self, partition: Partition, log: PartitionLog) -> None:
         self.disks.of(log.local.directory).submit(Lane.SYNC, partial(self._sync, partition, log))
@@ -379,15 +382,9 @@ class ReplicaManager:
     def delete_records(
         self, timeout_ms: int, offsets: Mapping[TopicPartition, int], callback: DeleteRecordsCallback
     ) -> None:
-        """Raise log starts; answer when every live replica has done so too, or at the timeout."""
+        """Raise log starts; answer when no later leader can undo that, or at the timeout."""
         results = delete_and_store(self.partitions, offsets)
-
-        def respond(final: dict[TopicPartition, DeleteRecordsResult]) -> None:
-            self._share_starts(filter(None, map(self.partitions.get, offsets)))
-            callback(final)
-
-        if any(not each.error and each.low_watermark < each.requested_offset for each in results.values()):
-            operation = DelayedDeleteRecords(timeout_ms, results, self.partitions, self.metrics, respond)
-            self.delayed.delete_records.try_complete_else_watch(operation, list(offsets))
-        else:
-            respond(results)
+        operation = DelayedDeleteRecords(
+            timeout_ms, results, self.partitions, self.missed_starts, self.metrics, callback
+        )
+        self.delayed.delete_records.try_complete_else_watch(operation, list(offsets))

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
@@ -12,30 +11,70 @@ from odradek.network.protocol.errors import ErrorCode
 
 if TYPE_CHECKING:
     from odradek.log.partition.local.fetch_data import FetchIsolation
-    from odradek.log.records.append_types import Conversion
+    from odradek.log.producers.entry import VerificationGuard
+    from odradek.log.records.checked import CheckedBatch
 
 CONSUMER_REPLICA_ID = -1
 DEBUGGING_REPLICA_ID = -2
 FUTURE_REPLICA_ID = -3
 
-NO_RECORD_ERRORS: Sequence[Any] = ()
 
-
-@dataclass(slots=True, eq=False)
-class PartitionAppendResult:
-    """Outcome of one partition of an append. Offsets are -1 when nothing was appended."""
+class AppendResult(NamedTuple):
+    """The outcome of one batch, in the order of a Produce response. Offsets are -1 when nothing was appended."""
 
     error: ErrorCode
     base_offset: int = -1
-    last_offset: int = -1
     log_append_time_ms: int = -1
     log_start_offset: int = -1
-    record_errors: Sequence[Any] = NO_RECORD_ERRORS
+    record_errors: Sequence[Any] = ()
     error_message: str | None = None
-    conversion: Conversion | None = None
 
-    def __repr__(self) -> str:
-        return f"PartitionAppendResult({self.error.name}, {self.base_offset}..{self.last_offset})"
+
+class Target(Protocol):
+    """Where a batch goes. Batches with equal targets share a write to the log."""
+
+    @property
+    def tp(self) -> TopicPartition: ...
+
+    @property
+    def partition(self) -> Any:
+        """The `Partition` that the batch was checked for, or None. A topic of the same name may have replaced it."""
+
+
+class Write:
+    """The batches of one sender, one for each partition: a Produce request, a coordinator's records, or a marker.
+
+    `guards` prove that transactional batches were verified with their coordinator (KIP-890), and a marker has the
+    `transaction_version` of its coordinator. `waiting` counts the partitions whose `results` are not final yet.
+    """
+
+    __slots__ = (
+        "acks",
+        "batches",
+        "guards",
+        "has_failed",
+        "results",
+        "sender",
+        "timeout_ms",
+        "transaction_version",
+        "waiting",
+    )
+
+    def __init__(self, acks: int, timeout_ms: int, sender: Any = None) -> None:
+        """`sender` is for whoever gets the write back."""
+        self.acks = acks
+        self.timeout_ms = timeout_ms
+        self.sender = sender
+        self.batches: dict[Any, CheckedBatch] = {}
+        self.results: dict[Any, AppendResult] = {}
+        self.guards: dict[Any, VerificationGuard] | None = None
+        self.has_failed = False
+        self.waiting = self.transaction_version = 0
+
+    def fail(self, target: Target, result: AppendResult) -> None:
+        """Keep a partition's batch from its log."""
+        self.batches.pop(target, None)
+        self.results[target], self.has_failed = result, True
 
 
 class ClientMetadata(NamedTuple):

@@ -17,9 +17,9 @@ from odradek.broker.cluster.features import Features
 from odradek.broker.replication.leader.isolation import Isolation
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.requests.conversion_queue import ConversionQueue, RunConversion, run_at_once
-from odradek.broker.requests.hold_purgatory import Holds
+from odradek.broker.requests.hold_limits import Holds
+from odradek.broker.requests.parking import Parking
 from odradek.broker.requests.read_ahead import ReadAhead
-from odradek.broker.requests.start_gate import StartGate
 from odradek.broker.security.revocations import Revocations
 from odradek.controller.feature_levels import TIERED_STORAGE
 from odradek.timer.worker import Workers
@@ -46,6 +46,8 @@ if TYPE_CHECKING:
     from odradek.broker.replication.become_leader_or_follower import RoleChanges
     from odradek.broker.replication.replica_manager import ReplicaManager
     from odradek.broker.requests.fetch_session_cache import Bounds
+    from odradek.broker.requests.kept.decisions import Decisions
+    from odradek.broker.requests.kept.routes import Routes
     from odradek.broker.security.acl.authorizer import AclAuthorizer
     from odradek.broker.security.authorization import Authorizer
     from odradek.broker.security.delegation_tokens import TokenManager
@@ -143,10 +145,16 @@ class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization
         self.served_versions: dict[int, tuple[int, int]] = {}
         """By API key: the lowest and the highest version that this broker serves."""
         self.action_queue = ActionQueue()
-        self.start_gate = StartGate()
-        self.holds = Holds()
+        self.parking = Parking()
+        self.holds = Holds(self.parking)
+        self.awaits_metadata = False
+        """It has just started, and knows too little of the other brokers to speak of them."""
         self.isolation = Isolation()
         self.read_ahead = ReadAhead(1)
+        self.routes: Routes | None = None
+        """The handler of Produce keeps them. Lock-free: replaced as a whole."""
+        self.last_commits: Decisions | None = None
+        """The handler of OffsetCommit keeps them. Lock-free: replaced as a whole."""
         self.stall_gate: Callable[[Any], bool] | None = None
         """Set only while a log directory keeps requests away. It gets each call, and says whether it has taken it."""
         self.workers = Workers(after_step=self.action_queue.run)

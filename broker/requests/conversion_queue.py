@@ -5,7 +5,7 @@ answer. Until its turn an answer is a few ranges of log files, without a byte in
 the worker converts by itself. At the bound a job is refused, and its client gets an answer without those records, for
 which it asks again: whoever has the answer may be a producer's thread or a listener's, and conversion takes seconds.
 
-Old producers have a second queue of this kind (`broker/requests/produce/old_producers.py`).
+Old producers have a second queue of this kind (`broker/requests/produce/conversion.py`).
 """
 
 from __future__ import annotations
@@ -14,14 +14,16 @@ import logging
 import threading
 from collections import deque
 from collections.abc import Callable
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
+from odradek.broker.requests.parking import NO_DEADLINE_MS, Cause, Parking, Tests, Wait
 from odradek.log.config import LogConfig
 from odradek.log.partition.conversion_process import MAX_FILES, ConversionProcess
 from odradek.log.partition.down_conversion import Convert, Converted, Source, convert_here
 from odradek.log.records.append_types import UpConverted
 from odradek.log.records.batch import Buffer
 from odradek.log.records.old_formats import iter_entries
+from odradek.network.server.requests.request import Request
 from odradek.platform.helper_process import HelperError
 from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock
@@ -54,6 +56,32 @@ def run_at_once(job: Job, failed: Failed) -> bool:
         logger.exception("message format conversion for an old client failed")
         failed(error)
     return True
+
+
+class Conversion(NamedTuple):
+    """A request is parked while the job runs, and is then dispatched again. If the job fails, its connection closes."""
+
+    parking: Parking
+    run: RunConversion
+    job: Job
+
+    def park(self, request: Request) -> None:
+        ends: list[Callable[[], None]] = []
+
+        def finish(end: Callable[[], None]) -> None:
+            ends.append(end)
+            self.parking.wake(request)
+
+        def work(convert: Convert) -> None:
+            self.job(convert)
+            finish(request.dispatch_again)
+
+        def outcome(request: Request, lasting: Tests) -> None:
+            (ends[0] if ends else request.dispatch_again)()
+
+        wait = Wait(self.parking, Cause.CONVERSION, {request: lambda: bool(ends)}, NO_DEADLINE_MS, outcome)
+        if self.parking.park(request, wait) and not self.run(work, lambda _: finish(request.close_connection)):
+            finish(request.dispatch_again)
 
 
 class ConversionQueue:
@@ -96,6 +124,11 @@ class ConversionQueue:
                 self._worker.start()
         self._worker.wake()
         return True
+
+    def wait(self, parking: Parking, request: Request, job: Job) -> Conversion | None:
+        """None if there is no room. If that is gone by the time of `park`, the request returns without the job."""
+        has_room = not self._stopped and len(self._jobs) < self._limit and parking.has_room(request, Cause.CONVERSION)
+        return Conversion(parking, self.run, job) if has_room else None
 
     def shutdown(self) -> None:
         """End thread and process. What still waits is dropped: by now nobody is connected."""

@@ -1,5 +1,7 @@
 """From a request off the wire to its handler, and from whatever the handler raises to an answer.
 
+The event loop and the handler pool both enter by `_dispatch`, with different budgets (`contract.py`).
+
 The rules are Kafka's: a key that is not served, a version out of range or a body that cannot be parsed close the
 connection without an answer (a key that no API has is refused earlier, in `network/server/reactor/request_reader.py`);
 ApiVersions with an unknown version is answered in version 0. The handler table decides what is served. Every failure of
@@ -11,19 +13,22 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 
 from odradek.broker.config.kafka4 import NEEDS_KAFKA4
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.failures import fail_call, refuse_malformed
+from odradek.broker.requests.contract import LOOP, POOL, TOO_COSTLY, Budget
+from odradek.broker.requests.failures import fail_call, park_or_fail, refuse_malformed
+from odradek.broker.requests.gates import isolation, start
 from odradek.broker.requests.gates.broker_requests import is_from_broker
 from odradek.broker.requests.gates.busy_groups import GATED, GroupGate
-from odradek.broker.requests.gates.isolation import is_turned_away
 from odradek.broker.requests.gates.signs_of_life import note_unserved
-from odradek.broker.requests.hold_purgatory import resumes
+from odradek.broker.requests.hold_limits import resumes
 from odradek.broker.requests.holds.coordinators import GROUP_APIS, holds_for_groups
 from odradek.broker.requests.registry import HANDLERS, ApiHandler, Call
 from odradek.network.protocol.errors import ProtocolError
+from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.requests.refusal import refusal, unserved
 from odradek.network.server.requests.request import Request
 
@@ -31,11 +36,11 @@ logger = logging.getLogger("broker.requests.dispatcher")
 
 CallFactory = Callable[[Request, Any, BrokerContext], Call[Any]]
 
-_API_VERSIONS = 18
+_FETCH, _API_VERSIONS = 1, 18
 
 
 class Dispatcher:
-    """Calls the handlers; `handle` is what the network layer is given."""
+    """Calls the handlers; `handle` and `inline_rule` are what the network layer is given."""
 
     def __init__(self, broker: BrokerContext, handlers: Mapping[int, ApiHandler]) -> None:
         self._broker = broker
@@ -44,56 +49,94 @@ class Dispatcher:
         """Something else where more has to be known or done of every call than its handler does."""
         self._run_actions = broker.action_queue.run
         self._actions = broker.action_queue.actions
-        self._group_gate = GroupGate()
+        self._group_gate = GroupGate(broker.parking)
 
     def serve(self, handlers: Mapping[int, ApiHandler]) -> None:
         """Serve and advertise this table from now on."""
         self._handlers = handlers
         self._broker.served_versions = {key: (row.min_version, row.max_version) for key, row in handlers.items()}
 
+    def inline_rule(self) -> InlineRule:
+        """What the event loop runs itself."""
+        return InlineRule(
+            {key: partial(row.is_quick, self._broker) for key, row in HANDLERS.items() if row.is_quick},
+            {key: partial(self._dispatch, LOOP) for key, row in sorted(HANDLERS.items()) if row.is_grouped},
+        )
+
     def handle(self, request: Request) -> None:
-        """Answer `request`, or hand it to something that will. Never raises."""
-        if request.held is not None and not resumes(request):
-            return
+        """Answer one request, or hand it to something that will."""
         request.handler = self.handle  # whatever stands before the dispatcher sees a request once
-        header = request.header
-        handler = self._handlers.get(header.api_key)
-        if handler is None or not handler.min_version <= header.api_version <= handler.max_version:
-            if handler is None or header.api_key != _API_VERSIONS:
+        self._dispatch(POOL, [request])
+
+    def _dispatch(self, budget: Budget, requests: list[Request]) -> list[Request]:
+        """Serve requests of one API. Returns those that are too costly for the budget."""
+        broker, key = self._broker, requests[0].header.api_key
+        if (handler := self._handlers.get(key)) is None:
+            for request in requests:
+                self._refuse_version(request, None)
+            return []
+        # The gates decode a request and may wait for a lock, so a group meets them only if they may concern it.
+        is_troubled = (broker.stall_gate is not None or broker.isolation.is_isolated) and key != _FETCH
+        is_gated = is_troubled or not handler.is_grouped or (budget.may_block and key in GATED)
+        lowest, highest = handler.min_version, handler.max_version
+        group, costly = [], []
+        for request in requests:
+            if request.held is not None and not resumes(request):
+                continue
+            if not lowest <= request.header.api_version <= highest and key != _API_VERSIONS:
                 self._refuse_version(request, handler)
-                return
-            message: Any = None  # the body of a version from the future cannot be read
-        else:
-            try:
-                message = request.message
-            except ProtocolError as error:
-                refuse_malformed(request, error)
-                return
-        call = self.make_call(request, message, self._broker)
+            elif not (is_gated or request.connection.provisional):
+                group.append(request)
+            elif not budget.may_block:
+                costly.append(request)
+            elif (call := self._call_of(request, handler)) is not None and not self._is_kept(call, handler):
+                if handler.is_grouped:
+                    group.append(request)
+                else:
+                    self._serve(call, handler)
+        if group:
+            for request, cause in handler.handle(broker, group, budget):
+                if cause is TOO_COSTLY:
+                    costly.append(request)
+                else:
+                    park_or_fail(request, broker, cause.park)
+            if self._actions:
+                self._run_actions()
+        return costly
+
+    def _call_of(self, request: Request, handler: ApiHandler) -> Call[Any] | None:
+        """None for a malformed request, which is refused. The body of a version from the future cannot be read."""
+        try:
+            message = request.message if 0 <= request.header.api_version <= handler.max_version else None
+        except ProtocolError as error:
+            refuse_malformed(request, error)
+            return None
+        return self.make_call(request, message, self._broker)
+
+    def _is_kept(self, call: Call[Any], handler: ApiHandler) -> bool:
+        """Whether a gate has refused the call, or lets it wait."""
+        broker, request, key = self._broker, call.raw, call.header.api_key
         admit_client = request.connection.provisional
-        if admit_client is not None and header.api_key != _API_VERSIONS:
+        if admit_client is not None and key != _API_VERSIONS:
             if not (is_from_broker(call) or admit_client()):
                 request.close_connection()
-                return
+                return True
             request.connection.provisional = None
-        if self._broker.isolation.is_isolated and is_turned_away(self._broker, request):
-            request.close_connection()
-            return
-        if (is_taken := self._broker.stall_gate) is not None and is_taken(call):
-            note_unserved(call)
-            return
-        if header.api_key in GATED and self._group_gate.takes(call):
-            note_unserved(call)
-            return
-        if handler.needs_brokers and self._broker.start_gate.holds(lambda: self._serve(call, handler)):
-            return
-        self._serve(call, handler)
+        try:
+            if (handler.needs_brokers and start.takes(call)) or isolation.takes(call):
+                return True
+            is_taken = broker.stall_gate
+            if (is_taken is not None and is_taken(call)) or (key in GATED and self._group_gate.takes(call)):
+                note_unserved(call)
+                return True
+            return key in GROUP_APIS and holds_for_groups(call)
+        except Exception as error:
+            fail_call(call, error, handler)
+            return True
 
     def _serve(self, call: Call[Any], handler: ApiHandler) -> None:
         try:
-            is_held = handler.key in GROUP_APIS and holds_for_groups(call)
-            response = None if is_held else handler.handle(call)
-            if response is not None:
+            if (response := handler.handle(call)) is not None:
                 call.respond(response)
         except Exception as error:
             fail_call(call, error, handler)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 from typing import Any
 
 from odradek.broker.cluster.zookeeper_errors import client_error_of
@@ -52,7 +53,6 @@ def fail_call(call: Call[Any], error: BaseException, handler: ApiHandler | None 
 def call_of(request: Request, broker: BrokerContext) -> Call[Any]:
     """A call for a request of a group that needs a response of its own. Raises ProtocolError."""
     request.connection.api_key = request.header.api_key
-    request.dequeued_ns = request.dequeued_ns or request.received_ns
     return (QuotaCall if broker.quotas.is_active else Call)(request, request.message, broker)
 
 
@@ -64,3 +64,11 @@ def fail_request(request: Request, broker: BrokerContext, error: BaseException) 
         refuse_malformed(request, malformed)
     else:
         fail_call(call, error)
+
+
+def park_or_fail(request: Request, broker: BrokerContext, park: Callable[[Request], None]) -> None:
+    """A wait that cannot begin must not fail the other requests of the group, which may have taken effect."""
+    try:
+        park(request)
+    except Exception as error:
+        fail_request(request, broker, error)

@@ -7,9 +7,9 @@ of them is served without one.
 from __future__ import annotations
 
 import threading
-from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass
+from operator import attrgetter
 from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 
 from odradek.timer.chance import Chance
@@ -63,7 +63,7 @@ class _Shard(Generic[S]):
     """A part of the cache with its own lock and id range."""
 
     lock: threading.Lock
-    sessions: OrderedDict[int, S]  # in order of last use, oldest first
+    sessions: dict[int, S]
     max_entries: int
     first_id: int
     last_id: int
@@ -72,7 +72,7 @@ class _Shard(Generic[S]):
 
     def victim(self, privileged: bool, size: int, now_ms: int) -> S | None:
         """The session that gives way to a newcomer, if the rules name one. Call under `lock`."""
-        oldest = next(iter(self.sessions.values()), None)
+        oldest = min(self.sessions.values(), key=attrgetter("last_used_ms"), default=None)
         if oldest is None or now_ms - oldest.last_used_ms > EVICTION_MS:
             return oldest
         candidates = [
@@ -94,7 +94,7 @@ class SessionCache(Generic[S]):
         self._chance = chance
         width = _MAX_INT // NUM_SHARDS
         self._shards: list[_Shard[S]] = [
-            _Shard(threading.Lock(), OrderedDict(), slots // NUM_SHARDS, max(1, i * width), (i + 1) * width - 1)
+            _Shard(threading.Lock(), {}, slots // NUM_SHARDS, max(1, i * width), (i + 1) * width - 1)
             for i in range(NUM_SHARDS)
         ]
         self._width = width
@@ -118,7 +118,7 @@ class SessionCache(Generic[S]):
         return sum(shard.evictions for shard in self._shards)
 
     def get(self, session_id: int) -> S | None:
-        # Lock-free: a lookup is one step, and `note_use` never takes a session out.
+        # Lock-free: a lookup is one step.
         return None if session_id <= 0 else self._by_range[session_id // self._width].sessions.get(session_id)
 
     def remove(self, session_id: int) -> None:
@@ -131,13 +131,13 @@ class SessionCache(Generic[S]):
 
     def note_use(self, session: S, size: int) -> None:
         """It has `size` partitions now."""
-        shard = self._by_range[session.id // self._width]
-        with shard.lock:
-            if session.id in shard.sessions:
-                session.last_used_ms = self._clock.monotonic_ms()
-                shard.sessions.move_to_end(session.id)
-                shard.num_partitions += size - session.cached_size
-                session.cached_size = size
+        session.last_used_ms = self._clock.monotonic_ms()
+        if size != session.cached_size:
+            shard = self._by_range[session.id // self._width]
+            with shard.lock:
+                if session.id in shard.sessions:
+                    shard.num_partitions += size - session.cached_size
+                    session.cached_size = size
 
     def add(self, privileged: bool, size: int, make: Callable[[int, int], S]) -> int:
         """The id of a new session, or 0 if there is no room for one. `make` gets that id and the monotonic time."""
@@ -170,11 +170,6 @@ class Bounds:
         self.subscriptions = 0
         self._sizes: dict[object, int] = {}
         self._lock = threading.Lock()
-
-    def size_of(self, session_id: int) -> int:
-        """The partitions that a session's next fetch has to look at, beside those that it names."""
-        session = self.sessions.get(session_id)
-        return 0 if session is None else session.cost
 
     def resize(self, reader: object, size: int) -> bool:
         """A connection's reader wants to keep this many. Returns False, and changes nothing, if there is no room."""

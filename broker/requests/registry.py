@@ -7,6 +7,8 @@ A handler either returns its response, or returns `None`, keeps the `Call` and a
 exactly one of `call.respond(...)`, `call.close_connection()`. Errors are raised: `ApiError`, or a log error that
 names a Kafka error code. The dispatcher turns them into the API's own error form (`error_form`). For the few requests
 that Kafka closes the connection on instead, a handler raises `RefusedError`.
+
+The handler of an API that `is_grouped` takes a list of requests instead: see `contract.py`.
 """
 
 from __future__ import annotations
@@ -21,16 +23,19 @@ from odradek.network.protocol.errors import ErrorCode
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
     from odradek.broker.requests.context import BrokerContext
+    from odradek.broker.requests.contract import GroupHandler
     from odradek.network.protocol.header import RequestHeader
     from odradek.network.server.requests.connection_info import ConnectionInfo
     from odradek.network.server.requests.request import Request
 
 RequestT = TypeVar("RequestT")
+HandlerT = TypeVar("HandlerT", bound="Handler | GroupHandler")
 
 MAX_INT = 2**31 - 1
 
 Handler = Callable[["Call[Any]"], Any]
 ErrorForm = Callable[["Call[Any]", ErrorCode, "str | None"], Any]
+Quick = Callable[["BrokerContext", "Request"], bool]
 VersionLimit = Callable[["KafkaConfig"], int]
 """The highest version that a broker with these settings serves."""
 Condition = Callable[["KafkaConfig"], bool]
@@ -132,16 +137,20 @@ class ApiHandler:
     name: str
     min_version: int
     max_version: int
-    handle: Handler
+    handle: Callable[..., Any]
+    """A `GroupHandler` if the API `is_grouped`, and otherwise a `Handler`."""
     error_form: ErrorForm
     limit: VersionLimit | None = None
     enabled: Condition | None = None
     needs_brokers: bool = False
-    """Answers from what the broker knows of the live brokers, so not before it has been told (`start_gate`)."""
+    """Answers from what the broker knows of the live brokers, so not before it has been told (`gates/start.py`)."""
     kafka4_from: int | None = None
     """The first version that is served only with the `kafka4` feature."""
     enabled_by_kafka4: bool = False
     """With the `kafka4` feature the API is served whatever `enabled` says."""
+    is_grouped: bool = False
+    is_quick: Quick | None = None
+    """Whether the event loop may run this request: it is short, and waits for no sync, cold read or ZooKeeper."""
 
 
 HANDLERS: dict[int, ApiHandler] = {}
@@ -157,16 +166,18 @@ def api(
     needs_brokers: bool = False,
     kafka4_from: int | None = None,
     enabled_by_kafka4: bool = False,
-) -> Callable[[Callable[[Call[Any]], Any]], Callable[[Call[Any]], Any]]:
+    is_grouped: bool = False,
+    is_quick: Quick | None = None,
+) -> Callable[[HandlerT], HandlerT]:
     """Register the decorated function as the handler of `key` for the inclusive range `versions`.
 
     `error_form(call, code, message)` builds the answer for a request that failed as a whole; without it a response
     with only its top-level error fields set is sent, or, where the API has none, the connection is closed. `limit`
     may lower the highest version by the broker's settings; an API that is not `enabled` by them is not served.
-    `needs_brokers`, `kafka4_from`, `enabled_by_kafka4`: see `ApiHandler`.
+    `ApiHandler` explains the others.
     """
 
-    def register(handle: Callable[[Call[Any]], Any]) -> Callable[[Call[Any]], Any]:
+    def register(handle: HandlerT) -> HandlerT:
         if int(key) in HANDLERS and HANDLERS[int(key)].handle.__module__ != handle.__module__:
             raise ValueError(f"{key.name} is registered twice")
         spec = API[int(key)]
@@ -178,11 +189,16 @@ def api(
         form = error_form or _top_level_error
         HANDLERS[int(key)] = ApiHandler(
             int(key), spec.name, versions[0], versions[1], handle, form, limit, enabled, needs_brokers, kafka4_from,
-            enabled_by_kafka4,
+            enabled_by_kafka4, is_grouped, is_quick,
         )  # fmt: skip
         return handle
 
     return register
+
+
+def at_most(size: int) -> Quick:
+    """For an API whose cost follows from the size of a request."""
+    return lambda broker, request: request.size <= size
 
 
 def handlers_for(config: KafkaConfig, *, has_kafka4: bool = False) -> dict[int, ApiHandler]:

@@ -32,8 +32,7 @@ from odradek.broker.assembly.coordinators.group_lag import GroupLagSampler
 from odradek.broker.assembly.coordinators.start import start_coordinators, start_shares
 from odradek.broker.assembly.disks import keep_reserves, report_space, watch_disks
 from odradek.broker.assembly.http import log_dirs_check, metadata_check, start_http, workers_check, zookeeper_check
-from odradek.broker.assembly.inline_apis import inline_rule
-from odradek.broker.assembly.purgatories import start_holds
+from odradek.broker.assembly.purgatories import start_parking
 from odradek.broker.assembly.security import make_tokens, secure_listeners, start_authorization
 from odradek.broker.assembly.settings import broker_info, controller_config, socket_server_config
 from odradek.broker.assembly.stopping import Started, stop_quietly
@@ -68,6 +67,7 @@ from odradek.broker.replication.health.stalls import is_counted_on
 from odradek.broker.replication.log_dirs.failure_queue import LogDirFailures
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher
+from odradek.broker.requests.gates.start import close_gate, open_gate
 from odradek.broker.requests.read_ahead import ReadAhead
 from odradek.broker.security.acl.plugins import may_decide_inline
 from odradek.broker.security.peers import PeerSecurity
@@ -198,13 +198,13 @@ class BrokerServer:
         context.add(start_shares(context, scheduler, started))
         context.add(start_coordinators(context, scheduler, started))
         context.add(start_authorization(context, started, self.dispatcher))
-        start_holds(context, started)
+        start_parking(context, started)
         self._start_tiering()
         configs = follow_configs(self, started, self.dynamic_config, self.scram_credentials, self.dispatcher)
         self.deletion_check.reload = configs.apply_again
         started.add("background scheduler", scheduler.shutdown)
 
-        context.start_gate.close(scheduler)
+        close_gate(context, scheduler)
         watch_disks(context, scheduler, self.socket_server, self.health)
         keep_reserves(context, scheduler, self.health)
         watch_isolation(context, self.session, self.socket_server, self.health, started)
@@ -358,7 +358,7 @@ class BrokerServer:
             self.dispatcher.handle,
             self.clock,
             self.metrics,
-            inline=inline_rule(context, self.dispatcher.handle) if may_decide_inline(self.config) else NEVER,
+            inline=self.dispatcher.inline_rule() if may_decide_inline(self.config) else NEVER,
             request_log=self.request_watch.current,
             budget=budget.for_connections(self.log_manager.env.bound, self.clock),
         )
@@ -381,7 +381,7 @@ class BrokerServer:
         self._succession.hold_back(self.session)
         resumed = resume(self.zk, self.log_manager, partial(register, context, info, self._must_stop))
         context.broker_epoch = resumed.broker_epoch
-        StoredTopics(self.zk, context.metadata_cache, self.scheduler, context.start_gate.open).load()
+        StoredTopics(self.zk, context.metadata_cache, self.scheduler, partial(open_gate, context)).load()
         doubts = self.replica_manager.doubts
         doubts.load(self.replica_manager.high_watermarks, resumed, context.metadata_cache.snapshot)
         stop = Stop(self.zk, config.broker_id, lambda: context.broker_epoch, self.clock)

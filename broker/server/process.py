@@ -29,9 +29,9 @@ from odradek.broker.server.start_failures import explain
 from odradek.broker.server.stop_signals import catch_stop_signals
 from odradek.controller.zk.session import SessionExpiredError
 from odradek.log.files.handles import grow_descriptor_table
-from odradek.log.records.scan.summary import FALLBACK_NOTICE
 from odradek.network.allocator import TRIM_CHECK_MS, QuietTrim, keep_freed_memory
 from odradek.platform import IS_WINDOWS
+from odradek.platform.compiled import slower_notice
 from odradek.timer.pacing import Pacer, begin_pacing
 from odradek.timer.worker import Worker
 
@@ -86,8 +86,8 @@ def _run(config: KafkaConfig, make_server: Callable[..., BrokerServer]) -> int:
     gc.set_threshold(*_GC_THRESHOLDS)
     sys.setswitchinterval(_SWITCH_INTERVAL_S)
     stop = catch_stop_signals()
-    if FALLBACK_NOTICE is not None and not IS_WINDOWS:  # which has no C module
-        logger.warning("%s", FALLBACK_NOTICE)
+    if notice := slower_notice():
+        logger.warning("%s", notice)
     server = make_server(config, must_stop=stop.has_come)
     Worker("watchdog", server.watch, server.clock).start()  # runs until the process exits
     try:

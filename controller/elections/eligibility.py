@@ -46,6 +46,11 @@ def voided(state: PartitionState, used_epoch: int, *, is_declared: bool = False)
     return replace(state, leader=NO_LEADER, leader_epoch=used_epoch + EPOCH_MARGIN, eligibility=eligibility)
 
 
+def is_restore_between(earlier_epoch: int, later_epoch: int) -> bool:
+    """Whether a state was voided between these leader epochs. The backup's epoch may lie below the earlier one."""
+    return later_epoch - earlier_epoch >= EPOCH_MARGIN // 2
+
+
 def with_eligibility(
     before: PartitionState,
     after: PartitionState,

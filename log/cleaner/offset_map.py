@@ -10,14 +10,13 @@ from array import array
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
-from operator import ge
 from typing import IO
 
+from odradek.log.cleaner.key_table import KeyTable
 from odradek.log.config import MAX_INT64
 from odradek.log.files.handles import pwrite_fully
 from odradek.log.files.names import DELETED_SUFFIX
 from odradek.log.files.spare_descriptors import with_spare
-from odradek.log.records.scan.bulk import native
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import watched, watched_read
 from odradek.platform.files import fs
@@ -43,28 +42,20 @@ class OffsetMap:
         if self.slots < 1:
             raise ValueError(f"{memory} bytes are not enough for an offset map")
         self._table_slots = min(self.slots, most_keys * 3 // 2 + 2)
-        # Pages that no key is in take no memory: a bytearray would write zeros to all, and of a shared mapping those
-        # would be there too that are only looked at.
-        try:
-            table = mmap.mmap(-1, self._table_slots * 16, **_PRIVATE)
-        except OSError as error:
-            # No fault of a disk, for which it would be taken.
-            raise MemoryError(
-                f"cannot allocate {memory} bytes for the cleaner's offset map; reduce log.cleaner.dedupe.buffer.size, "
-                f"the total for all cleaner threads ({error})"
-            ) from error
+        table = _untouched(self._table_slots * 16, memory)
         if most_keys < MAX_INT64:
             with suppress(AttributeError, OSError):  # only Linux has them
                 table.madvise(mmap.MADV_HUGEPAGE)
-        self._table = memoryview(table).cast("Q")
-        self._recent = bytearray()
-        self._max_recent_bytes = max(memory - self._table.nbytes, _MIN_RECENT_BYTES)
+        self._recent = memoryview(_untouched(max(memory - len(table), _MIN_RECENT_BYTES), memory))
+        self._table = KeyTable(memoryview(table).cast("q"), self._recent)
         self._directory = directory or tempfile.gettempdir()
         self._file: IO[bytes] | None = None
-        self._file_bytes = 0
-        self.size = 0
         self.latest_offset = -1
         """The offset up to which keys have been entered."""
+
+    @property
+    def size(self) -> int:
+        return self._table.size
 
     def put(self, key: bytes, offset: int) -> None:
         """Notes that `key` occurs at `offset`, which is above all offsets before. Raises ValueError when full."""
@@ -76,53 +67,59 @@ class OffsetMap:
 
         `offsets` is a buffer of 64-bit numbers.
         """
-        passed = 0
-        while True:
-            rest = keys[passed:], offsets[passed:]
-            count, added = native.enter_keys(*self._parts(), *rest, limit - self.size, self._max_recent_bytes)
-            passed, self.size = passed + count, self.size + added
-            if passed == len(keys) or self.size >= min(limit, self._table_slots) or not self._write_recent():
+        passed, table = 0, self._table
+        while (passed := table.enter(keys, offsets, passed, limit)) < len(keys):
+            if self.size >= min(limit, self._table_slots) or (table.used and not self._write_recent()):
                 break
+            if (size := 4 + len(keys[passed] or b"")) > len(self._recent):
+                self._recent = memoryview(bytearray(size))
+            table.move_recent(self._recent)
         entered = (offsets[index] for index in reversed(range(passed)) if keys[index] is not None)
         self.latest_offset = next(entered, self.latest_offset)
-        return int(passed)
+        return passed
 
     def get(self, key: bytes) -> int:
         """The last offset of `key`, or -1."""
-        return self._find([bytes(key)])[0]
+        return self._table.offset_of(bytes(key))
 
     def are_newest(self, keys: list[bytes | None], offsets: Sequence[int]) -> bytearray:
         """For each record, 0 if its key has a later offset and 1 otherwise."""
-        return bytearray(map(ge, offsets, self._find(keys)))
+        return self._table.are_newest(keys, offsets)
 
     @property
     def utilization(self) -> float:
         return self.size / self.slots
 
-    def _find(self, keys: list[bytes | None]) -> memoryview:
-        return memoryview(native.find_keys(*self._parts(), keys)).cast("q")
-
-    def _parts(self) -> tuple[object, ...]:
-        read = None if self._file is None else partial(watched_read, fs.pread, self._file.fileno())
-        return self._table, self._recent, self._file_bytes, read
-
     def _write_recent(self) -> bool:
-        """Empty the buffer of recent keys, if the file may grow by that much."""
-        space, size = watched(fs.statvfs, self._directory), self._file_bytes + len(self._recent)
-        if size > min(_MAX_FILE_BYTES, (space.f_bavail * space.f_frsize + self._file_bytes) * _FREE_SPACE_SHARE):
+        """Append the recent keys to the file, if it may grow by that much."""
+        start, used = self._table.start, self._table.used
+        space, size = watched(fs.statvfs, self._directory), start + used
+        if size > min(_MAX_FILE_BYTES, (space.f_bavail * space.f_frsize + start) * _FREE_SPACE_SHARE):
             return False
         if self._file is None:
             file = self._file = with_spare(partial(watched, _nameless_file, self._directory))
             weakref.finalize(self, watched, lambda _: file.close(), self._directory)
+            self._table.read = partial(watched_read, fs.pread, file.fileno())
         try:
-            pwrite_fully(self._file.fileno(), self._recent, self._file_bytes)
+            pwrite_fully(self._file.fileno(), self._recent[:used], start)
         except OSError as error:
             if error.errno not in (errno.ENOSPC, errno.EDQUOT):  # `statvfs` does not show a user's quota
                 raise
-            watched(fs.ftruncate, self._file.fileno(), self._file_bytes)
+            watched(fs.ftruncate, self._file.fileno(), start)
             return False
-        self._recent, self._file_bytes = bytearray(), size
         return True
+
+
+def _untouched(size: int, memory: int) -> mmap.mmap:
+    """Zeros that take no memory until they are written, unlike those of a bytearray or of a shared mapping."""
+    try:
+        return mmap.mmap(-1, size, **_PRIVATE)
+    except OSError as error:
+        # No fault of a disk, for which it would be taken.
+        raise MemoryError(
+            f"cannot allocate {memory} bytes for the cleaner's offset map; reduce log.cleaner.dedupe.buffer.size, "
+            f"the total for all cleaner threads ({error})"
+        ) from error
 
 
 def _nameless_file(directory: str) -> IO[bytes]:

@@ -20,8 +20,7 @@ from odradek.log.errors import CorruptRecordError
 from odradek.log.files.names import CLEANED_SUFFIX
 from odradek.log.files.seals import UNKNOWN, read_seal
 from odradek.log.records.batch import RecordBatch
-from odradek.log.records.scan.bulk import IN_TRANSACTION, Scan
-from odradek.log.records.scan.python_bulk import KEYS
+from odradek.log.records.scan.bulk import IN_TRANSACTION, KEYS, Scan
 from odradek.log.segments.bulk_reads import scan_file
 from odradek.log.segments.file_records import FileRecords
 from odradek.log.segments.segment import LogSegment, delete_segment_files

@@ -15,8 +15,8 @@ from odradek.log.records.batch import HEADER_SIZE, LOG_APPEND_TIME, NO_TIMESTAMP
 from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT, Codec
 from odradek.log.records.old_formats import LegacyBatch, encode_message, encode_wrapper
 from odradek.log.records.record import BatchBuilder, batch_attributes, record_bytes
-from odradek.log.records.scan.bulk import IN_TRANSACTION, Scan, native
-from odradek.log.records.scan.python_bulk import NO_VALUE
+from odradek.log.records.scan.bulk import IN_TRANSACTION, NO_VALUE, Scan
+from odradek.log.records.scan.stored import copy_records
 
 
 class LastRecord(NamedTuple):
@@ -131,7 +131,7 @@ class RetentionRules:
             self.stats.has_skipped = True  # the values that it deletes may still be there
             return batch.view
         if horizon is None and (tombstones or outlived):
-            horizon = self.now_ms + self.delete_retention_ms
+            horizon = min(self.now_ms + self.delete_retention_ms, MAX_INT64)
         elif kept == len(flags):
             return batch.view
         return _copy_batch(batch, flags, horizon)
@@ -208,7 +208,7 @@ def _copy_batch(batch: RecordBatch, flags: bytearray, delete_horizon_ms: int | N
     has_deltas = batch.timestamp_type != LOG_APPEND_TIME
     base = batch.base_timestamp if has_deltas else batch.max_timestamp
     records = record_bytes(batch, STORED_DECOMPRESSION_LIMIT)
-    if (copied := native.copy_records(records, flags, base, has_deltas, delete_horizon_ms)) is None:
+    if (copied := copy_records(records, flags, base, has_deltas, delete_horizon_ms)) is None:
         raise CorruptRecordError(
             f"the batch at offset {batch.base_offset} cannot be rewritten: a record has an invalid offset or timestamp"
         )

@@ -128,7 +128,7 @@ def _given(data: Buffer) -> OpenFile:
 
 def _in_memory(data: Buffer = b"") -> OpenFile:
     if hasattr(os, "memfd_create"):
-        file = OpenFile(os.memfd_create("converted", os.MFD_CLOEXEC))
+        file = OpenFile(os.memfd_create("converted"))
     else:  # a Python that is built for an old C library, as conda's is: the page cache is the memory
         with tempfile.TemporaryFile() as nameless:
             file = OpenFile(os.dup(nameless.fileno()))

@@ -91,15 +91,26 @@ class LogDurability(LogBase):
         """Make `recorded_start` durable: before segments below it go, and before Kafka's checkpoint has it."""
         if self._stored == self.start.to_store or not self.env.records_starts:
             return
-        with self.io("recording the log start offset"), self.files_lock:
-            wanted = self.start.to_store
-            while not self.offline and (stored := self._stored) != wanted:
-                start, front, epoch = stored.towards(wanted)
-                if front == stored.front:
-                    write_recorded_start(self.directory, start, epoch)
-                else:
-                    write_missing_front(self.directory, front or NO_FRONT)
-                self.start_on_disk, self.front_on_disk, self.epoch_on_disk = start, front, epoch
+        with self.io("recording the log start offset"):
+            while not self.offline:
+                # A start beyond the end deletes nothing, so a power cut must not leave the log shorter. The recovery
+                # point does not show what is durable, since it rises with the start.
+                synced = self.start.deleted_below
+                if synced > max(self.start_on_disk, self.local.synced[0]):
+                    self._write_through(partial(self.local.sync, since=self.start_on_disk), synced)
+                with self.files_lock:
+                    if (start := self.start).deleted_below <= synced:
+                        self._write_start(start.to_store)
+                        return
+
+    def _write_start(self, wanted: Stored) -> None:
+        while not self.offline and (stored := self._stored) != wanted:
+            start, front, epoch = stored.towards(wanted)
+            if front == stored.front:
+                write_recorded_start(self.directory, start, epoch)
+            else:
+                write_missing_front(self.directory, front or NO_FRONT)
+            self.start_on_disk, self.front_on_disk, self.epoch_on_disk = start, front, epoch
 
     # ---- topic id
 

@@ -4,21 +4,21 @@ The log, the producer state and each batch's outcome are those of appending the 
 indexes differ, which get at most one entry for each write, as a follower's do.
 
 A batch inside the active segment's window needs nothing but its producer's check and the write. For any other,
-`_do_what_is_due` comes first. A failed check must leave what Kafka leaves, so the order is Kafka's: leader epoch, size
+`do_what_is_due` comes first. A failed check must leave what Kafka leaves, so the order is Kafka's: leader epoch, size
 limit, roll, producer state, write.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import chain
-from struct import Struct
 from types import MappingProxyType
 from typing import Any, Final
 
 from odradek.log.errors import InvalidTxnStateError, RecordBatchTooLargeError
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.shared_write import SharedWrite
 from odradek.log.producers.earlier_batches import recall_earlier_batches
 from odradek.log.producers.entry import (
     BatchMetadata,
@@ -27,22 +27,12 @@ from odradek.log.producers.entry import (
     ProducerStateEntry,
     VerificationGuard,
 )
-from odradek.log.records.append_types import AppendOrigin, CheckedBatch, Conversion, refused
-from odradek.log.records.batch import LOG_OVERHEAD, MAGIC_OFFSET, RecordBatch
-from odradek.log.records.budget import Budget
-from odradek.log.records.traits import CONTROL, NEEDS_APPEND_TIME, NEEDS_CREATE_TIME, REBUILT, REFUSED, TRANSACTIONAL
-from odradek.log.records.validation.batch_checks import check_batch, check_own
+from odradek.log.records.append_types import AppendOrigin, Conversion, conversion_of, stamped
+from odradek.log.records.batch import RecordBatch
+from odradek.log.records.checked import CheckedBatch
+from odradek.log.records.traits import NEEDS_APPEND_TIME, NEEDS_CREATE_TIME, REFUSED
 
-MAX_BATCHES_PER_WRITE: Final = 128
-"""Bounds the batch headers that a read scans from an index entry."""
-_MAX_PARTS: Final = 2 * MAX_BATCHES_PER_WRITE
-_MAX_JOINED_BYTES: Final = 128 << 10
-"""Beyond this, copying batches into one buffer costs more than another write."""
-
-_COORDINATOR: Final = AppendOrigin.COORDINATOR
 _STAMPED: Final = NEEDS_APPEND_TIME | NEEDS_CREATE_TIME
-_NOT_AS_SENT: Final = _STAMPED | REBUILT | REFUSED
-_assigned: Final = Struct(">qii").pack  # base offset, length, leader epoch
 
 _Sent = tuple[Any, CheckedBatch]
 """A sender and its batch."""
@@ -81,8 +71,11 @@ class Run:
     """For the transactional batches that were verified with their coordinator."""
     transaction_versions: Mapping[Any, int] = MappingProxyType({})
     """For the markers whose coordinator has named one."""
+    first_offset = end_offset = log_start_offset = -1
     awaits_flush = False
     """Whether `flush.messages` has asked for a sync, for which acks=1 waits too."""
+    is_replicated = False
+    """Whether the in-sync replicas had all of it when the append returned."""
 
     def __init__(self, origin: AppendOrigin, needs_all_replicas: Callable[[Any], bool]) -> None:
         """`needs_all_replicas` says whether a sender has asked for acks=all."""
@@ -92,21 +85,6 @@ class Run:
         self.offsets: dict[Any, int] = {}
         self.aside: dict[Any, LogAppendInfo | Exception] = {}
         self.size = 0
-        self.first_offset = self.end_offset = self.log_start_offset = -1
-
-    def add(self, sent: Iterable[tuple[Any, Any]], log: PartitionLog | Exception) -> None:
-        """Check the records of senders, whatever that costs. Call it without a lock; an error stands for no log."""
-        if isinstance(log, Exception):
-            self.batches |= {sender: refused(records, log) for sender, records in sent}
-            return
-        config, is_own = log.local.config, self.origin is _COORDINATOR
-        for sender, records in sent:
-            try:
-                self.batches[sender] = (is_own and check_own(records, config)) or check_batch(
-                    records, self.origin, config, Budget(log.env.clock.wall_ms(), log.env.clock.monotonic_ns)
-                )
-            except Exception as error:
-                self.batches[sender] = refused(records, error)
 
     def fail(self, error: Exception) -> None:
         """Fail every batch."""
@@ -167,109 +145,107 @@ class _ProducerChanges:
 
 def _write_leading(log: PartitionLog, run: Run, batches: Iterator[_Sent], leader_epoch: int) -> _Sent | None:
     """Handle the first batch, and those after it that can share its write. Returns the next, which it has taken."""
-    local, offsets = log.local, run.offsets
-    first = offset = local.end[0]
-    segment = local.segments.active
+    local = log.local
+    first, segment = local.end[0], local.segments.active
     epoch, max_size, latest, last_indexable = segment.window
     room = max_size - segment.records.size if epoch == leader_epoch else -1
-    if room > _MAX_JOINED_BYTES:
-        room = _MAX_JOINED_BYTES
-    max_timestamp = offset_of_max = -1
-    parts: list[Any] = []
-    continued: dict[int, Any] = {}  # by producer id: what `add_next` needs, or None if the producer is in `changes`
-    changes = following = None
-    for sender, batch in batches:
-        data, traits, delta, timestamp, producer, producer_epoch, sequence, _, _, _ = batch
+    write = _Write(log.producers, first, room, latest, last_indexable)
+    write.log, write.run, write.leader_epoch, write.changes = log, run, leader_epoch, None
+    following: _Sent | None = write.take(batches, run.offsets)
+    if write.batches:
         try:
-            if traits & _NOT_AS_SENT:
-                data, timestamp = _finish(log, run, sender, batch, offset, leader_epoch)
-            size, last_offset = len(data), offset + delta
-            if size > room or timestamp > latest or last_offset > last_indexable or producer in continued:
-                if parts:
-                    following = sender, batch
-                    break
-                room, latest, last_indexable = _do_what_is_due(log, leader_epoch, size, timestamp, last_offset)
-            if producer >= 0:
-                entry = log.producers.continued_entry(producer, producer_epoch, sequence, traits & TRANSACTIONAL != 0)
-                if entry is not None and not traits & CONTROL:
-                    continued[producer] = entry, last_offset, delta, timestamp
-                elif traits & (TRANSACTIONAL | CONTROL) == TRANSACTIONAL and (
-                    entry := log.producers.opening_entry(producer, producer_epoch, sequence, run.guards.get(sender))
-                ):
-                    continued[producer] = entry, last_offset, delta, timestamp
-                    changes = changes or _ProducerChanges()
-                    changes.opened.append((entry, offset))
-                else:
-                    changes = changes or _ProducerChanges()
-                    if (earlier := _check_producer(log, run, sender, data, offset, changes)) is not None:
-                        _answer_duplicate(run, sender, offset, leader_epoch, earlier)
-                        continue
-                    continued[producer] = None
-                    if changes.completed and changes.completed[-1].is_aborted:
-                        room = 0  # it is indexed with the state right after it
-        except Exception as error:
-            run.aside[sender] = _storage_error(log, error)
-            continue
-        if timestamp > max_timestamp:
-            max_timestamp, offset_of_max = timestamp, last_offset
-        parts += _assigned(offset, size - LOG_OVERHEAD, leader_epoch), data[MAGIC_OFFSET:]
-        offsets[sender], offset, last_data = offset, last_offset + 1, data
-        room = room - size if len(parts) < _MAX_PARTS else 0
-    if parts:
-        try:
-            data = b"".join(parts) if len(parts) > 2 or type(last_data) is bytes else _in_place(last_data, parts)
-            _write(log, data, first, offset, max_timestamp, offset_of_max, continued, changes)
-            run.size += len(data)
+            run.size += write.store()
         except Exception as error:
             failure = _storage_error(log, error)
-            run.aside |= {sender: failure for sender, written in offsets.items() if written >= first}
+            run.aside |= {sender: failure for sender, written in run.offsets.items() if written >= first}
     return following
 
 
-def _finish(
-    log: PartitionLog, run: Run, sender: Any, checked: CheckedBatch, offset: int, leader_epoch: int
-) -> tuple[Any, int]:
-    """The final bytes and timestamp of a batch that is not stored as sent. Raises the error of a refused one."""
-    if isinstance(checked.detail, Exception):
+class _Write(SharedWrite):
+    """One write of a run to its log."""
+
+    __slots__ = ("changes", "leader_epoch", "log", "run")
+
+    log: PartitionLog
+    run: Run
+    leader_epoch: int
+    changes: _ProducerChanges | None
+
+    def finish(self, sender: Any, batch: CheckedBatch) -> CheckedBatch:
+        log = self.log
+        if isinstance(batch.detail, Exception):
+            _make_writable(log)
+            raise batch.detail
+        info = self.run.aside[sender] = _details(batch, self.offset, log.log_start_offset, self.leader_epoch)
+        if not batch.traits & _STAMPED:
+            return batch
+        final, timed = batch.copy(), stamped(batch, log.env.clock.wall_ms())
+        final.data = timed.buffer
+        final.max_timestamp = info.max_timestamp = timed.max_timestamp
+        if batch.traits & NEEDS_APPEND_TIME:
+            info.log_append_time = timed.max_timestamp
+        return final
+
+    def do_what_is_due(self, size: int, timestamp: int, last_offset: int) -> None:
+        log = self.log
         _make_writable(log)
-        raise checked.detail
-    info = run.aside[sender] = _details(checked, offset, log.log_start_offset, leader_epoch)
-    if not checked.traits & _STAMPED:
-        return checked.data, checked.max_timestamp
-    stamped = checked.stamped(log.env.clock.wall_ms())
-    info.max_timestamp = stamped.max_timestamp
-    if checked.traits & NEEDS_APPEND_TIME:
-        info.log_append_time = stamped.max_timestamp
-    return stamped.buffer, stamped.max_timestamp
+        local = log.local
+        config, segment = local.config, local.segments.active
+        if self.leader_epoch >= 0:
+            log.leader_epoch_cache.assign(self.leader_epoch, local.end.message_offset)
+        if segment.should_roll(timestamp, last_offset, size, log.env.clock.wall_ms()):
+            if size > config.segment_bytes:
+                raise RecordBatchTooLargeError(
+                    f"{log.topic_partition}: the batches ({size} bytes) exceed segment.bytes ({config.segment_bytes})"
+                )
+            segment = log.roll(local.end.message_offset)
+        segment.open_window(self.leader_epoch)
+        _, max_size, latest, last_indexable = segment.window
+        self.limit(max_size - segment.size, latest, last_indexable)
+
+    def open_transaction(self, sender: Any, batch: CheckedBatch) -> ProducerStateEntry | None:
+        guard = self.run.guards.get(sender)
+        entry = self.log.producers.opening_entry(batch.producer_id, batch.producer_epoch, batch.base_sequence, guard)
+        if entry is not None:
+            changes = self.changes = self.changes or _ProducerChanges()
+            changes.opened.append((entry, self.offset))
+        return entry
+
+    def check_producer(self, sender: Any, batch: CheckedBatch) -> bool:
+        changes = self.changes = self.changes or _ProducerChanges()
+        if (earlier := _check_producer(self.log, self.run, sender, batch.data, self.offset, changes)) is not None:
+            _answer_duplicate(self.run, sender, self.offset, self.leader_epoch, earlier)
+            return False
+        if changes.completed and changes.completed[-1].is_aborted:
+            self.room = 0  # it is indexed with the state right after it
+        return True
+
+    def fail(self, sender: Any, error: Exception) -> None:
+        self.run.aside[sender] = _storage_error(self.log, error)
+
+    def store(self) -> int:
+        """Write the batches, then update their producers. Returns the bytes written."""
+        log, end_offset, data = self.log, self.offset, self.numbered(self.leader_epoch)
+        try:
+            log.local.append(self.first_offset, end_offset - 1, self.max_timestamp, self.offset_of_max, data)
+        except OSError as error:
+            raise log.access_error(f"appending to {log.topic_partition}", error) from error
+        if continued := self.continued:
+            for entry, last_offset, delta, timestamp in filter(None, continued.values()):
+                entry.add_next(last_offset, delta, timestamp)
+        if (changes := self.changes) is None:
+            log.producers.map_end_offset = end_offset
+        else:
+            for entry, opened_at in changes.opened:
+                log.producers.open_transaction(entry, opened_at)
+            log.after_append(end_offset - 1, changes.updates, changes.completed)
+        return len(data)
 
 
 def _make_writable(log: PartitionLog) -> None:
     if log.offline:
         raise log.offline_error()
     log.maybe_flush_metadata_file()
-
-
-def _do_what_is_due(
-    log: PartitionLog, leader_epoch: int, size: int, timestamp: int, last_offset: int
-) -> tuple[int, int, int]:
-    """Prepare the log for the first batch of a write, and open the window again.
-
-    Returns the bytes, the timestamp and the offset up to which the write can grow.
-    """
-    _make_writable(log)
-    local = log.local
-    config, segment = local.config, local.segments.active
-    if leader_epoch >= 0:
-        log.leader_epoch_cache.assign(leader_epoch, local.end.message_offset)
-    if segment.should_roll(timestamp, last_offset, size, log.env.clock.wall_ms()):
-        if size > config.segment_bytes:
-            raise RecordBatchTooLargeError(
-                f"{log.topic_partition}: the batches ({size} bytes) exceed segment.bytes ({config.segment_bytes})"
-            )
-        segment = log.roll(local.end.message_offset)
-    segment.open_window(leader_epoch)
-    _, max_size, latest, last_indexable = segment.window
-    return min(max_size - segment.size, _MAX_JOINED_BYTES), latest, last_indexable
 
 
 def _check_producer(
@@ -309,45 +285,11 @@ def _find_duplicate(log: PartitionLog, entry: ProducerStateEntry, batch: RecordB
     return duplicate
 
 
-def _in_place(data: Any, parts: list[Any]) -> Any:
-    """A lone batch, which may be large, with its offset and leader epoch: in its own buffer if that is writable."""
-    if memoryview(data).readonly:
-        return b"".join(parts)
-    data[:MAGIC_OFFSET] = parts[0]
-    return data
-
-
-def _write(
-    log: PartitionLog,
-    data: Any,
-    first_offset: int,
-    end_offset: int,
-    max_timestamp: int,
-    offset_of_max: int,
-    continued: dict[int, Any],
-    changes: _ProducerChanges | None,
-) -> None:
-    """Write numbered batches, then update their producers."""
-    try:
-        log.local.append(first_offset, end_offset - 1, max_timestamp, offset_of_max, data)
-    except OSError as error:
-        raise log.access_error(f"appending to {log.topic_partition}", error) from error
-    if continued:
-        for entry, last_offset, delta, timestamp in filter(None, continued.values()):
-            entry.add_next(last_offset, delta, timestamp)
-    if changes is None:
-        log.producers.map_end_offset = end_offset
-    else:
-        for entry, opened_at in changes.opened:
-            log.producers.open_transaction(entry, opened_at)
-        log.after_append(end_offset - 1, changes.updates, changes.completed)
-
-
 def _details(batch: CheckedBatch, offset: int, log_start_offset: int, leader_epoch: int) -> LogAppendInfo:
     last_offset = offset + batch.last_offset_delta
     return LogAppendInfo(
         offset, last_offset, batch.max_timestamp, last_offset, -1, log_start_offset, leader_epoch, len(batch.data),
-        False, batch.conversion,
+        False, conversion_of(batch),
     )  # fmt: skip
 
 

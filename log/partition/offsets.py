@@ -58,6 +58,10 @@ class LogOffsets(LogDurability):
             self._set_high_watermark(mark)
             return mark.message_offset
 
+    def is_above_high_watermark(self, mark: LogOffsetMetadata) -> bool:
+        """False if `maybe_increment_high_watermark` would change nothing. It takes no lock and reads no disk."""
+        return mark[:2] > self._high_watermark[:2]
+
     def maybe_increment_high_watermark(self, mark: LogOffsetMetadata) -> LogOffsetMetadata | None:
         """Raise the high watermark to `mark` if that is higher (or the same offset in a later segment).
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 from bisect import bisect_left
-from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import chain
@@ -30,8 +29,8 @@ from odradek.log.records.batch import (
 )
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import EndTxnMarker, marker_of
-from odradek.log.records.scan.bulk import Scan
-from odradek.log.records.scan.python_bulk import HEADERS
+from odradek.log.records.scan.bulk import HEADERS, Scan
+from odradek.log.records.scan.stored import last_of_each
 from odradek.log.segments.batch_scan import READ_BYTES, intact_in
 from odradek.log.segments.bulk_reads import scan_file
 from odradek.log.segments.collection import LogSegments
@@ -81,15 +80,9 @@ def rebuild_producer_state(
 
 def decisive_batches(found: Scan, count: int) -> Iterable[int]:
     """Of the first `count` batches of a scan, the indexes of those that its producers' state depends on."""
-    producer_ids = found.producer_ids[:count].tolist()
-    if max(producer_ids, default=-1) < 0:
-        return ()
-    if found.has_transactions or len(set(producer_ids)) * NUM_BATCHES_TO_RETAIN > count:
+    if found.has_transactions:
         return range(count)
-    last: defaultdict[int, deque[int]] = defaultdict(lambda: deque(maxlen=NUM_BATCHES_TO_RETAIN))
-    for index, producer_id in enumerate(producer_ids):
-        last[producer_id].append(index)
-    return sorted(chain.from_iterable(last.values()))
+    return last_of_each(found.producer_ids[:count], NUM_BATCHES_TO_RETAIN)
 
 
 def replayed(

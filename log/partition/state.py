@@ -279,7 +279,7 @@ class LogBase:
     @property
     def has_failed(self) -> bool:
         """Whether its log directory has failed. It goes offline a little later."""
-        return self.offline or self.env.disks[self.parent_dir].admit(Use.FOLLOW) is REFUSE
+        return self.offline or self.env.disks.of(self.local.directory).admit(Use.FOLLOW) is REFUSE
 
     # ---- errors
 

@@ -41,7 +41,7 @@ SNAPSHOT_ENTRY = Struct(">qhiqiqiq")
 _BATCH = Struct(">iqiq")
 _pack_batch = _BATCH.pack
 _NO_BATCH = (NO_SEQUENCE, -1, 0, NO_TIMESTAMP)
-_BEFORE_NEXT, _LAST_BATCH = slice(-_BATCH.size * (NUM_BATCHES_TO_RETAIN - 1), None), slice(-_BATCH.size, None)
+_BEFORE_NEXT = slice(-_BATCH.size * (NUM_BATCHES_TO_RETAIN - 1), None)
 _BEFORE_BATCH, _AFTER_BATCH = slice(10), slice(10 + _BATCH.size, None)
 """A snapshot's entry has the fields of a batch after the producer's id and epoch."""
 _COMPARED = attrgetter(
@@ -195,8 +195,9 @@ class ProducerStateEntry:
         """Note a written batch that continues the sequence; see `ProducerStateManager.continued_entry`."""
         self.last_sequence = sequence = (self.last_sequence + offset_delta + 1) & MAX_INT32
         self.last_timestamp = timestamp
-        self.packed = self.packed[_BEFORE_NEXT] + _pack_batch(sequence, last_offset, offset_delta, timestamp)
-        self.encoded = self.encoded[_BEFORE_BATCH] + self.packed[_LAST_BATCH] + self.encoded[_AFTER_BATCH]
+        batch = _pack_batch(sequence, last_offset, offset_delta, timestamp)
+        self.packed = self.packed[_BEFORE_NEXT] + batch
+        self.encoded = self.encoded[_BEFORE_BATCH] + batch + self.encoded[_AFTER_BATCH]
 
     def add_written(self, batches: list[BatchMetadata]) -> None:
         """Note data batches that change neither the epoch nor the transaction."""

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogError
 from odradek.log.records.batch import CREATE_TIME, LOG_APPEND_TIME, Buffer, RecordBatch
 from odradek.log.records.budget import TooCostlyError
+from odradek.log.records.checked import CheckedBatch, unread
 from odradek.log.records.traits import CONTROL, NEEDS_APPEND_TIME, NEEDS_CREATE_TIME, REBUILT, REFUSED, TRANSACTIONAL
 
 
@@ -95,42 +96,25 @@ class Rebuilt(NamedTuple):
     conversion: Conversion
 
 
-class CheckedBatch(NamedTuple):
-    """What a scan returns and the log writes: a batch of format 2 that lacks only its offsets and leader epoch."""
+def sent_bytes(batch: CheckedBatch) -> int:
+    return batch.detail.sent_bytes if isinstance(batch.detail, Rebuilt) else len(batch.data)
 
-    data: Any
-    traits: int
-    last_offset_delta: int
-    max_timestamp: int
-    """The largest timestamp of its records."""
-    producer_id: int
-    producer_epoch: int
-    base_sequence: int
-    memory_bytes: int
-    """Taken for decompressed and for rebuilt records."""
-    min_timestamp: int
-    detail: Rebuilt | Exception | None
-    """With the traits REBUILT and REFUSED."""
 
-    @property
-    def sent_bytes(self) -> int:
-        return self.detail.sent_bytes if isinstance(self.detail, Rebuilt) else len(self.data)
+def conversion_of(batch: CheckedBatch) -> Conversion | None:
+    if isinstance(batch.detail, Rebuilt):
+        return batch.detail.conversion
+    return Conversion(0, 0, batch.memory_bytes) if batch.memory_bytes else None
 
-    @property
-    def conversion(self) -> Conversion | None:
-        if isinstance(self.detail, Rebuilt):
-            return self.detail.conversion
-        return Conversion(0, 0, self.memory_bytes) if self.memory_bytes else None
 
-    def stamped(self, now_ms: int) -> RecordBatch:
-        """The batch with its final timestamp, in a writable buffer: `data` itself or a copy."""
-        data = self.data
-        batch = RecordBatch(bytearray(data) if memoryview(data).readonly else data)
-        if self.traits & NEEDS_APPEND_TIME:
-            batch.set_max_timestamp(LOG_APPEND_TIME, now_ms)
-        elif self.traits & NEEDS_CREATE_TIME:
-            batch.set_max_timestamp(CREATE_TIME, self.max_timestamp)
-        return batch
+def stamped(checked: CheckedBatch, now_ms: int) -> RecordBatch:
+    """The batch with its final timestamp, in a writable buffer: its own or a copy."""
+    data = checked.data
+    batch = RecordBatch(bytearray(data) if memoryview(data).readonly else data)
+    if checked.traits & NEEDS_APPEND_TIME:
+        batch.set_max_timestamp(LOG_APPEND_TIME, now_ms)
+    elif checked.traits & NEEDS_CREATE_TIME:
+        batch.set_max_timestamp(CREATE_TIME, checked.max_timestamp)
+    return batch
 
 
 def as_checked(data: bytearray, rebuilt: Rebuilt) -> CheckedBatch:
@@ -139,17 +123,21 @@ def as_checked(data: bytearray, rebuilt: Rebuilt) -> CheckedBatch:
     traits = batch.attributes & (TRANSACTIONAL | CONTROL) | REBUILT
     if batch.timestamp_type == LOG_APPEND_TIME:
         traits |= NEEDS_APPEND_TIME
-    return CheckedBatch(
-        data, traits, batch.last_offset_delta, batch.max_timestamp, batch.producer_id, batch.producer_epoch,
-        batch.base_sequence, rebuilt.conversion.memory_bytes, batch.max_timestamp, rebuilt,
-    )  # fmt: skip
+    checked = unread(data, traits)
+    checked.last_offset_delta, checked.base_sequence = batch.last_offset_delta, batch.base_sequence
+    checked.producer_id, checked.producer_epoch = batch.producer_id, batch.producer_epoch
+    checked.min_timestamp = checked.max_timestamp = batch.max_timestamp
+    checked.memory_bytes, checked.detail = rebuilt.conversion.memory_bytes, rebuilt
+    return checked
 
 
 def refused(records: Buffer | UpConverted, error: Exception) -> CheckedBatch:
     """Records that have failed a check. They still go to their partition, whose own errors come first."""
     if isinstance(error, LogError | TooCostlyError):  # any other is logged with its traceback
         drop_frames(error)
-    return CheckedBatch(records, REFUSED, 0, 0, 0, 0, 0, 0, 0, error)
+    batch = unread(records, REFUSED)
+    batch.detail = error
+    return batch
 
 
 def drop_frames(error: Exception) -> None:

@@ -54,6 +54,9 @@ _INT16 = struct.Struct(">h")
 _UINT32 = struct.Struct(">I")
 _OFFSET_AND_SIZE = struct.Struct(">qi")
 _ASSIGNED = struct.Struct(">qii")
+_UNCHECKED = struct.Struct(">qiibI").pack  # the header up to and including the checksum
+_CHECKED = struct.Struct(">hiqqqhii").pack
+_COUNTED_HEADER_SIZE = HEADER_SIZE - LOG_OVERHEAD
 
 
 def increment_sequence(sequence: int, by: int) -> int:
@@ -265,6 +268,28 @@ class RecordBatch(CodecAttributes):
         return self.buffer
 
 
+def header_for(
+    payload: Buffer,
+    record_count: int,
+    attributes: int,
+    last_offset_delta: int,
+    base_timestamp: int,
+    max_timestamp: int,
+    producer_id: int = NO_PRODUCER_ID,
+    producer_epoch: int = NO_PRODUCER_EPOCH,
+    base_sequence: int = NO_SEQUENCE,
+    base_offset: int = 0,
+    leader_epoch: int = NO_LEADER_EPOCH,
+) -> bytes:
+    """The header, with its checksum, that makes a batch of records or of a compressed stream of them."""
+    checked = _CHECKED(
+        attributes, last_offset_delta, base_timestamp, max_timestamp, producer_id, producer_epoch, base_sequence,
+        record_count,
+    )  # fmt: skip
+    length = len(payload) + _COUNTED_HEADER_SIZE
+    return _UNCHECKED(base_offset, length, leader_epoch, 2, crc32c(payload, crc32c(checked))) + checked
+
+
 def write_header(
     target: bytearray | memoryview,
     position: int,
@@ -285,25 +310,11 @@ def write_header(
 
     `size` is the whole batch in bytes, header and length field counted.
     """
-    HEADER.pack_into(
-        target,
-        position,
-        base_offset,
-        size - LOG_OVERHEAD,
-        partition_leader_epoch,
-        2,
-        0,
-        attributes,
-        last_offset_delta,
-        base_timestamp,
-        max_timestamp,
-        producer_id,
-        producer_epoch,
-        base_sequence,
-        record_count,
-    )
-    crc = crc32c(memoryview(target)[position + ATTRIBUTES_OFFSET : position + size])
-    _UINT32.pack_into(target, position + CRC_OFFSET, crc)
+    records = memoryview(target)[position + HEADER_SIZE : position + size]
+    target[position : position + HEADER_SIZE] = header_for(
+        records, record_count, attributes, last_offset_delta, base_timestamp, max_timestamp,
+        producer_id, producer_epoch, base_sequence, base_offset, partition_leader_epoch,
+    )  # fmt: skip
 
 
 def peek(buffer: Buffer, position: int = 0) -> tuple[int, int, int] | None:

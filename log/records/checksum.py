@@ -1,4 +1,4 @@
-"""CRC-32C, as `crc32c(data, value=0)`, where `value` is the checksum of what came before. `walk.c` imports it too."""
+"""CRC-32C, as `crc32c(data, value=0)`, where `value` is the checksum of what came before."""
 
 from crc32c import crc32c
 

@@ -29,11 +29,11 @@ from odradek.log.records.batch import (
     TRANSACTIONAL_MASK,
     Buffer,
     RecordBatch,
+    header_for,
     increment_sequence,
-    write_header,
 )
 from odradek.log.records.compression.codecs import DECOMPRESSION_LIMIT, Codec, compress, decompress
-from odradek.log.records.varint import decode_varint, decode_varlong, encode_varint, encode_varlong
+from odradek.log.records.core import Reader, Writer
 
 Header = tuple[str, bytes | None]
 
@@ -81,46 +81,26 @@ def record_bytes(batch: RecordBatch, limit: int = DECOMPRESSION_LIMIT) -> bytes:
     return decompress(batch.codec, batch.payload, limit)
 
 
+def reader_of(batch: RecordBatch, limit: int = DECOMPRESSION_LIMIT) -> Reader:
+    """A reader that stands before the first record of a batch. Raises as `iter_records`."""
+    reader = Reader(record_bytes(batch, limit) if batch.record_count or batch.payload else b"")
+    reader.begin(0, reader.end, batch.record_count)
+    return reader
+
+
 def _iter_records_v2(batch: RecordBatch, limit: int) -> Iterator[Record]:
-    count = batch.record_count
-    if count < 0:
-        raise InvalidRecordError(f"record count {count} is negative")
-    if count == 0 and len(batch.payload) == 0:
-        return
-    data = record_bytes(batch, limit)
-    base_offset, base_timestamp = batch.base_offset, batch.base_timestamp
-    base_sequence = batch.base_sequence
+    reader = reader_of(batch, limit)
+    base_offset, base_timestamp, base_sequence = batch.base_offset, batch.base_timestamp, batch.base_sequence
     append_time = batch.max_timestamp if batch.timestamp_type == LOG_APPEND_TIME else None
-    end = len(data)
-    position = 0
-    for _ in range(count):
-        length, position = decode_varint(data, position)
-        record_end = position + length
-        if length < 0 or record_end > end:
-            raise InvalidRecordError(
-                f"a record of {length} bytes at position {position} does not fit {end} bytes of records"
-            )
-        # The attributes byte has no meaning yet.
-        timestamp_delta, position = decode_varlong(data, position + 1)
-        offset_delta, position = decode_varint(data, position)
-        key, position = _nullable_bytes(data, position, record_end)
-        value, position = _nullable_bytes(data, position, record_end)
-        header_count, position = decode_varint(data, position)
-        headers: tuple[Header, ...] = ()
-        if header_count:
-            headers, position = _headers(data, position, record_end, header_count)
-        if position != record_end:
-            raise InvalidRecordError(f"a record declares {length} bytes, which does not match the size of its fields")
+    while reader.next():
         yield Record(
-            base_offset + offset_delta,
-            base_timestamp + timestamp_delta if append_time is None else append_time,
-            key,
-            value,
-            headers,
-            NO_SEQUENCE if base_sequence < 0 else increment_sequence(base_sequence, offset_delta),
+            base_offset + reader.offset_delta,
+            base_timestamp + reader.timestamp_delta if append_time is None else append_time,
+            reader.key(),
+            reader.value(),
+            reader.headers(),
+            NO_SEQUENCE if base_sequence < 0 else increment_sequence(base_sequence, reader.offset_delta),
         )
-    if position != end:
-        raise InvalidRecordError(f"{end - position} bytes remain after the {count} declared records")
 
 
 def iter_keys(
@@ -128,74 +108,15 @@ def iter_keys(
 ) -> Iterator[tuple[int, bytes | None, bool]]:
     """(offset, key, whether there is a value) of each record: what compaction looks at, for less than whole records.
 
-    Raises as `iter_records`, but does not look into values and headers.
+    Raises as `iter_records`.
     """
     if not isinstance(batch, RecordBatch):
         for record in batch.iter_records(limit):
             yield record.offset, record.key, record.value is not None
         return
-    base_offset = batch.base_offset
-    data = record_bytes(batch, limit) if batch.record_count or batch.payload else b""
-    position, end = 0, len(data)
-    try:
-        for _ in range(batch.record_count):
-            length, position = decode_varint(data, position)
-            record_end = position + length
-            if length < 0 or record_end > end:
-                raise InvalidRecordError(
-                    f"a record of {length} bytes at position {position} does not fit {end} bytes of records"
-                )
-            position += 1
-            while data[position] >= 0x80:
-                position += 1
-            byte = data[position + 1]
-            if byte < 0x80:
-                delta = (byte >> 1) ^ -(byte & 1)
-                position += 2
-            else:
-                delta, position = decode_varint(data, position + 1)
-            byte = data[position]
-            if byte < 0x80:
-                length = (byte >> 1) ^ -(byte & 1)
-                position += 1
-            else:
-                length, position = decode_varint(data, position)
-            key = None
-            if length >= 0:
-                key = data[position : position + length]
-                position += length
-            if position >= record_end:
-                raise InvalidRecordError("the key does not fit its record")
-            # The sign of the value's length is its lowest bit.
-            yield base_offset + delta, key, not data[position] & 1
-            position = record_end
-    except IndexError:
-        raise InvalidRecordError("the data ends inside a record") from None
-    if position != end:
-        raise InvalidRecordError(f"{end - position} bytes remain after the declared records")
-
-
-def _nullable_bytes(data: bytes, position: int, end: int) -> tuple[bytes | None, int]:
-    length, position = decode_varint(data, position)
-    if length < 0:
-        return None, position
-    stop = position + length
-    if stop > end:
-        raise InvalidRecordError(f"a field of {length} bytes does not fit its record")
-    return data[position:stop], stop
-
-
-def _headers(data: bytes, position: int, end: int, count: int) -> tuple[tuple[Header, ...], int]:
-    if not 0 <= count <= end - position:
-        raise InvalidRecordError(f"invalid header count {count} in a record")
-    headers = []
-    for _ in range(count):
-        key, position = _nullable_bytes(data, position, end)
-        if key is None:
-            raise InvalidRecordError("a header has no key")
-        value, position = _nullable_bytes(data, position, end)
-        headers.append((key.decode("utf-8", "replace"), value))
-    return tuple(headers), position
+    reader, base_offset = reader_of(batch, limit), batch.base_offset
+    while reader.next():
+        yield base_offset + reader.offset_delta, reader.key(), reader.value_size >= 0
 
 
 def encode_record(
@@ -206,16 +127,9 @@ def encode_record(
     headers: Sequence[tuple[str, Buffer | None]] = (),
 ) -> bytes:
     """The bytes of one record, length prefix included."""
-    parts: list[Buffer] = [b"\x00", encode_varlong(timestamp_delta), encode_varint(offset_delta)]
-    parts += (b"\x01",) if key is None else (encode_varint(len(key)), key)
-    parts += (b"\x01",) if value is None else (encode_varint(len(value)), value)
-    parts.append(encode_varint(len(headers)))
-    for name, content in headers:
-        encoded = name.encode()
-        parts += (encode_varint(len(encoded)), encoded)
-        parts += (b"\x01",) if content is None else (encode_varint(len(content)), content)
-    body = b"".join(parts)
-    return encode_varint(len(body)) + body
+    writer = Writer()
+    writer.put_record(timestamp_delta, offset_delta, key, value, headers)
+    return writer.take()
 
 
 class BatchBuilder:
@@ -256,8 +170,7 @@ class BatchBuilder:
         self.offset_of_max_timestamp = -1
         self.last_offset = base_offset - 1
         self._base_timestamp = delete_horizon_ms
-        self._parts: list[bytes] = []
-        self._records_size = 0
+        self._records = Writer()
 
     def append(
         self,
@@ -282,20 +195,17 @@ class BatchBuilder:
             raise ValueError(f"timestamp {timestamp} is negative")
         if self._base_timestamp is None:
             self._base_timestamp = timestamp
-        encoded = encode_record(offset - self.base_offset, timestamp - self._base_timestamp, key, value, headers)
-        self._parts.append(encoded)
-        self._records_size += len(encoded)
+        self._records.put_record(timestamp - self._base_timestamp, offset - self.base_offset, key, value, headers)
         self.count += 1
         self.last_offset = offset
         if timestamp > self.max_timestamp:
             self.max_timestamp, self.offset_of_max_timestamp = timestamp, offset
         return offset
 
-    def append_encoded(self, records: bytes, count: int, base_timestamp: int, max_timestamp: int) -> None:
+    def append_encoded(self, records: Buffer, count: int, base_timestamp: int, max_timestamp: int) -> None:
         """Adds all records of the batch at once: `count` of them, encoded with offset deltas that count up from 0 and
         timestamp deltas from `base_timestamp`."""
-        self._parts.append(records)
-        self._records_size += len(records)
+        self._records.put(records)
         self.count += count
         self.last_offset += count
         self._base_timestamp = base_timestamp
@@ -304,41 +214,38 @@ class BatchBuilder:
     @property
     def uncompressed_size(self) -> int:
         """Bytes of the batch so far, had it no codec."""
-        return HEADER_SIZE + self._records_size
+        return HEADER_SIZE + self._records.size
 
     def build(self, last_offset: int | None = None) -> bytearray:
         """The finished batch. `last_offset` overrides the offset of the last record (compaction keeps the old one)."""
         if self.count == 0:
             raise ValueError("a batch needs at least one record")
-        payload = b"".join(self._parts)
+        payload: Buffer = self._records.view()
         if self.codec != Codec.NONE:
             payload = compress(self.codec, payload, self.level)
-        batch = bytearray(HEADER_SIZE + len(payload))
-        batch[HEADER_SIZE:] = payload
         append_time = self.log_append_time
         assert self._base_timestamp is not None
-        write_header(
-            batch,
-            0,
-            base_offset=self.base_offset,
-            size=len(batch),
-            partition_leader_epoch=self.partition_leader_epoch,
-            attributes=batch_attributes(
-                self.codec,
-                CREATE_TIME if append_time is None else LOG_APPEND_TIME,
-                transactional=self.transactional,
-                control=self.control,
-                delete_horizon=self.delete_horizon_ms is not None,
-            ),
+        attributes = batch_attributes(
+            self.codec,
+            CREATE_TIME if append_time is None else LOG_APPEND_TIME,
+            transactional=self.transactional,
+            control=self.control,
+            delete_horizon=self.delete_horizon_ms is not None,
+        )
+        header = header_for(
+            payload,
+            self.count,
+            attributes,
             last_offset_delta=(self.last_offset if last_offset is None else last_offset) - self.base_offset,
             base_timestamp=self._base_timestamp,
             max_timestamp=self.max_timestamp if append_time is None else append_time,
             producer_id=self.producer_id,
             producer_epoch=self.producer_epoch,
             base_sequence=self.base_sequence,
-            record_count=self.count,
+            base_offset=self.base_offset,
+            leader_epoch=self.partition_leader_epoch,
         )
-        return batch
+        return bytearray().join((header, payload))
 
 
 def batch_attributes(

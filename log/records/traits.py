@@ -1,7 +1,4 @@
-"""What a scan has found in a batch, as bits. They are facts: `validation/` decides what follows from them.
-
-`walk.c` has the same values.
-"""
+"""What a scan has found in a batch, as bits. They are facts: `validation/` decides what follows from them."""
 
 from __future__ import annotations
 

@@ -16,8 +16,8 @@ from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.partition.producer_replay import decisive_batches, load_producers
 from odradek.log.producers.state import ProducerStateManager
 from odradek.log.records.batch import RecordBatch
-from odradek.log.records.scan.bulk import Scan
-from odradek.log.records.scan.python_bulk import HEADERS
+from odradek.log.records.scan.bulk import HEADERS, Scan
+from odradek.log.records.scan.stored import Indexer
 from odradek.log.segments.batch_scan import intact_in
 from odradek.log.segments.bulk_reads import scan_file
 from odradek.log.segments.collection import LogSegments
@@ -43,7 +43,8 @@ def scan_segment(
         logger.warning("%s: invalid data at position %d, truncating the log there: %s", segment.path, scan.valid, error)
     if scan.new_epochs and epochs is not None:
         epochs.flush()
-    return IntactPart(scan.valid, scan.previous + 1, TimestampOffset(scan.max_timestamp, scan.offset_of_max_timestamp))
+    largest = TimestampOffset(scan.indexer.max_timestamp, scan.indexer.offset_of_max_timestamp)
+    return IntactPart(scan.valid, scan.previous + 1, largest)
 
 
 class _Scan:
@@ -60,14 +61,15 @@ class _Scan:
         self.segment = segment
         self.producers = producers
         self.epochs = epochs
-        self.valid = 0
         self.previous = segment.base_offset - 1
-        self.max_timestamp = -1
-        self.offset_of_max_timestamp = segment.base_offset
+        self.indexer = Indexer(segment.base_offset, segment.config.index_interval_bytes)
         self.new_epochs = False
-        self._indexed = 0
         # Batches of this leader epoch below this offset agree with what is known of epochs.
         self._epoch, self._epoch_end = -1, MAX_INT64
+
+    @property
+    def valid(self) -> int:
+        return self.indexer.size
 
     def run(self) -> None:
         """Go over all batches. Raises `CorruptRecordError` at the first bad one."""
@@ -105,32 +107,17 @@ class _Scan:
         """Note the epochs, timestamps and index entries of the first `count` batches."""
         if not count:
             return
-        if found.leader_epochs.tolist().count(self._epoch) < len(found) or found.first_offsets[-1] >= self._epoch_end:
-            for epoch, first in zip(found.leader_epochs[:count], found.first_offsets, strict=False):
+        epochs = found.leader_epochs
+        if epochs[0] != self._epoch or epochs[1:] != epochs[:-1] or found.first_offsets[-1] >= self._epoch_end:
+            for epoch, first in zip(epochs[:count], found.first_offsets, strict=False):
                 if epoch != self._epoch or first >= self._epoch_end:
                     self._note_epoch(epoch, first)
-        timestamps, interval = found.max_timestamps.tolist(), self.segment.config.index_interval_bytes
-        start = 0
-        while start < count:
-            due = bisect_right(found.positions, self._indexed + interval - self.valid, start, count)
-            end = min(due + 1, count)
-            if (timestamp := max(timestamps[start:end])) > self.max_timestamp:
-                self.max_timestamp = timestamp
-                self.offset_of_max_timestamp = found.last_offsets[timestamps.index(timestamp, start)]
-            if due < count:
-                self._index(found.last_offsets[due], self.valid + found.positions[due])
-            start = end
+        offsets, times, indexer = self.segment.offset_index, self.segment.time_index, self.indexer
+        room = offsets.max_entries - offsets.entries, times.max_entries - 1 - times.entries  # but for the closing entry
+        indexer.add(found.positions, found.last_offsets[:count], found.max_timestamps, *room)
+        offsets.extend(indexer.offset_entries.take())
+        times.extend(indexer.time_entries.take())
         self.previous = found.last_offsets[count - 1]
-        self.valid += found.positions[count]
-
-    def _index(self, last_offset: int, position: int) -> None:
-        # A follower's appends have one entry for many batches, and the index size may have been lowered since. Then
-        # the indexes fill before the segment ends, and reads of the rest scan from their last entries.
-        offsets, times = self.segment.offset_index, self.segment.time_index
-        if offsets.entries < offsets.max_entries and not times.is_full:
-            offsets.append(last_offset, position)
-            times.maybe_append(self.max_timestamp, self.offset_of_max_timestamp)
-        self._indexed = position
 
     def _note_epoch(self, epoch: int, first_offset: int) -> None:
         self._epoch = epoch

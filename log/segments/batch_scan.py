@@ -92,7 +92,7 @@ class BatchScan:
         """Only the next batch shows that an offset or an epoch is too high, so each is held back for one step."""
         following, epoch = self._offsets.start, self._epoch_at(self._offsets.start - 1)
         held: Intact | None = None
-        for found in self._checksummed():
+        for found in self.checksummed():
             if held is not None:
                 if isinstance(found, Intact) and found.first_offset <= held.batch.last_offset:
                     span = held.batch.last_offset + 1 - held.first_offset
@@ -126,7 +126,8 @@ class BatchScan:
             return found
         return f"position {found.position}: leader epoch {epoch} does not fit offset {found.first_offset}"
 
-    def _checksummed(self) -> Iterator[Intact | str]:
+    def checksummed(self) -> Iterator[Intact | str]:
+        """The batches with the right checksum within `offsets`, not yet compared with each other, and the faults."""
         position = 0
         while position < self._size:
             found = self._batch_at(position)
@@ -170,10 +171,10 @@ class BatchScan:
         return position == self._size or int.from_bytes(head[:8]) in self._offsets or not any(head)
 
     def _next_batch(self, damaged: int) -> int:
-        """Where the length says, if a batch is there. A batch that is searched for may be part of a record's value,
-        so it counts only if another one, or the end of the file, follows it."""
+        """Where the length says, if a batch or the end is there. A batch that is searched for may be part of a
+        record's value, so it counts only if another one, or the end of the file, follows it."""
         size = _size_of(self._bytes(damaged, LOG_OVERHEAD))
-        if size > LOG_OVERHEAD and self._end_of_batch(damaged + size) is not None:
+        if size > LOG_OVERHEAD and (damaged + size == self._size or self._end_of_batch(damaged + size) is not None):
             return damaged + size
         for start in range(damaged + 1, self._size, READ_BYTES):
             data = bytes(self._bytes(start, READ_BYTES + MAGIC_OFFSET))

@@ -20,7 +20,7 @@ from odradek.log.files.open_file_bound import OpenFileBound, open_within
 from odradek.log.files.read_errors import read_at
 from odradek.log.records.batch import MAGIC_OFFSET, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
-from odradek.log.segments.header_checks import FIELDS, check_batches
+from odradek.log.segments.header_checks import check_batches
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import full_sync, watched, watched_read
 from odradek.platform.files import fs
@@ -35,6 +35,8 @@ _READ_BYTES = 1 << 20
 _BELOW_ANY_OFFSET = -(1 << 64)
 
 _INT = Struct(">i")
+_FIELDS = Struct(">qiiB6xi")
+"""Base offset, length, leader epoch, magic and last offset delta."""
 _Range = Callable[["FileRecords", int, int], LogFileRange | MemoryRange]
 
 
@@ -179,14 +181,14 @@ class FileRecords(MovableFile):
         """`walk` without the batches that end below the offset `target`."""
         file = self.open()
         while end - position > HEADER_TO_MAGIC:
-            chunk = read_at(file.fd, min(scan_bytes, end - position), position, FIELDS.size)
-            at, limit = 0, len(chunk) - FIELDS.size
+            chunk = read_at(file.fd, min(scan_bytes, end - position), position, _FIELDS.size)
+            at, limit = 0, len(chunk) - _FIELDS.size
             if limit < 0:
                 if len(chunk) <= HEADER_TO_MAGIC or chunk[MAGIC_OFFSET] >= 2:
                     return
-                chunk, limit = chunk.ljust(FIELDS.size, b"\0"), 0  # a message of an old format can be shorter
+                chunk, limit = chunk.ljust(_FIELDS.size, b"\0"), 0  # a message of an old format can be shorter
             while at <= limit:
-                offset, length, _, magic, delta = FIELDS.unpack_from(chunk, at)
+                offset, length, _, magic, delta = _FIELDS.unpack_from(chunk, at)
                 if length < MIN_RECORD_SIZE:
                     raise CorruptRecordError(f"invalid size field {length} at position {position + at} of {self.path}")
                 size = length + LOG_OVERHEAD

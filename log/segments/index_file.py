@@ -236,7 +236,7 @@ class IndexFile(MovableFile):
             self._open_for_writing()
         self._dirty = True
         pwrite_fully(self._fd, entry, self.entries * self.ENTRY_SIZE)
-        self.entries += 1
+        self.entries += len(entry) // self.ENTRY_SIZE
 
     def _truncate_to_entries(self, entries: int) -> None:
         if entries < self.entries:

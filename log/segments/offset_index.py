@@ -61,17 +61,17 @@ class OffsetIndex(SparseIndex[OffsetPosition]):
             last = self.last_entry()
             return last if target >= last.offset else self._floor(target - self.base_offset)
 
-    def positions_around(self, target: int) -> range | None:
-        """Return positions that include the search for `target` and the whole batch that it finds.
+    def positions_around(self, target: int, may_load: bool) -> range | None:
+        """Return positions that begin where `lookup` points, and include the whole batch that a search finds there.
 
-        It returns None rather than load the index, which may wait for the disk.
+        Unless it `may_load` the index, which may wait for the disk, it returns None instead.
         """
         with self._lock:
-            if (last := self._last) is not None and target >= last.offset:
+            if (last := self.last_entry() if may_load else self._last) is not None and target >= last.offset:
                 return range(last.position, MAX_INT32)
             if not self.entries:
                 return range(MAX_INT32)
-            if self._map is None:
+            if self._map is None and not may_load:
                 return None
             slot = self._floor_slot(target - self.base_offset)
             start = self._entry(slot).position if slot >= 0 else 0

@@ -336,8 +336,8 @@ class LogSegment:
         found = self._search(offset)
         return None if found is None else found.position
 
-    def _search(self, offset: int) -> BatchPosition | None:
-        size, found = self.records.size, self.translate_offset(offset)
+    def _search(self, offset: int, start: int | None = None) -> BatchPosition | None:
+        size, found = self.records.size, self.translate_offset(offset, start)
         if found is None or found.offset > offset:
             self.check_around(offset, size if found is None else found.position)
         return found
@@ -379,21 +379,27 @@ class LogSegment:
         start = max((each.stop for each in self.broken if each.stop <= position), default=0)
         return range(start, min([self.size, *(each.start for each in self.broken if each.stop > position)]))
 
-    def translate_offset(self, offset: int) -> BatchPosition | None:
-        """The first batch whose last offset is >= `offset`: an index search and a short scan."""
-        return self.records.find(offset, self.offset_index.lookup(offset).position)
+    def translate_offset(self, offset: int, start: int | None = None) -> BatchPosition | None:
+        """The first batch whose last offset is >= `offset`: a short scan from `start`, where the index points."""
+        return self.records.find(offset, self.offset_index.lookup(offset).position if start is None else start)
 
     def read(
-        self, start_offset: int, max_size: int, max_position: int, *, min_one_message: bool = False
+        self,
+        start_offset: int,
+        max_size: int,
+        max_position: int,
+        *,
+        min_one_message: bool = False,
+        start: int | None = None,
     ) -> SegmentRead | None:
         """A range that starts with the batch holding `start_offset`, of at most `max_size` bytes below `max_position`.
 
         With `min_one_message` the first batch is whole even if it is larger than `max_size`. None if the segment ends
-        before `start_offset`.
+        before `start_offset`. A caller that has looked that up in the index gives the position as `start`.
         """
         recent, first = self._recent, None
         if recent is None or (position := recent.get(start_offset)) is None:
-            if (first := self._search(start_offset)) is None:
+            if (first := self._search(start_offset, start)) is None:
                 return None
             position = first.position
         available = max_position - position if max_position > position else 0

@@ -65,6 +65,13 @@ class SparseIndex(_Storage, Generic[E]):
                 raise IndexError(f"entry {slot} is out of range for an index with {self.entries} entries")
             return self._entry(slot)
 
+    def extend(self, entries: bytes) -> None:
+        """Add encoded entries in one write. The caller knows that they fit and are in order."""
+        if entries:
+            with self._lock:
+                self._write_entry(entries)
+                self._last = self._made(*self._ENTRY.unpack_from(entries, -self.ENTRY_SIZE))
+
     def last_entry(self) -> E:
         """The last entry, or that of an empty index."""
         return self._last or self._load_last_entry()

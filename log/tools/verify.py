@@ -43,8 +43,7 @@ from odradek.log.producers.snapshot import list_snapshots, read_snapshot, snapsh
 from odradek.log.records.batch import MAX_INT32
 from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT
 from odradek.log.records.old_formats import LegacyBatch
-from odradek.log.records.record import control_type_of, iter_records, record_bytes
-from odradek.log.records.scan.summary import walk_records
+from odradek.log.records.record import control_type_of, iter_records, reader_of
 from odradek.log.segments.batch_scan import Intact
 from odradek.timer.plurals import counted
 
@@ -256,7 +255,9 @@ class Verifier:
                 for record in iter_records(batch):
                     control_type_of(record.key)
             elif self._deep:
-                walk_records(record_bytes(batch, STORED_DECOMPRESSION_LIMIT), batch.record_count)
+                reader = reader_of(batch, STORED_DECOMPRESSION_LIMIT)
+                while reader.next():
+                    pass
         except LogError as error:
             yield Finding(Severity.ERROR, str(path), f"position {position}, offset {batch.last_offset}: {error}")
 

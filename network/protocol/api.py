@@ -144,10 +144,6 @@ class ApiSpec:
             return 2
         return 0 if self.key is ApiKey.CONTROLLED_SHUTDOWN and version == 0 else 1
 
-    def response_header_version(self, version: int) -> int:
-        """1 with tagged fields, else 0; always 0 for ApiVersions, which a client must read before it knows versions."""
-        return 1 if version >= self.flexible_version and self.key is not ApiKey.API_VERSIONS else 0
-
 
 API: Final[dict[int, ApiSpec]] = {int(key): ApiSpec(key, *key.row) for key in ApiKey}
 """By API key."""

@@ -193,6 +193,10 @@ class ProtocolError(Exception):
     """Bytes that are no valid message, or a message that has no encoding in the version asked for."""
 
 
+class TooManyEntriesError(Exception):
+    """A message has more elements of arrays and tagged fields than its reader is willing to decode."""
+
+
 def error_of(error: BaseException) -> tuple[ErrorCode, str | None]:
     """The wire code of an exception and the text that goes with it: an `ApiError`'s own, or what the error's attribute
     `error_name` says (the log's errors have one), else UNKNOWN_SERVER_ERROR without a text."""

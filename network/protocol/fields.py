@@ -61,6 +61,7 @@ class Schema(Protocol):
 class MessageSchema(Schema, Protocol):
     """And of the class of a message."""
 
+    API_KEY: ClassVar[int]
     FLEXIBLE_VERSION: ClassVar[int]
 
 

@@ -11,10 +11,11 @@ import struct
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.network.protocol.api import API, ApiKey
+from odradek.network.protocol.codec.encoding import gather
 from odradek.network.protocol.codec.primitives import as_buffer, decode_unknown_tags, encode_tags, records_size
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.fields import NEVER, Buffer
-from odradek.network.protocol.message import Message, Response, gather
+from odradek.network.protocol.message import Message, Response
 
 if TYPE_CHECKING:
     from odradek.network.protocol.message import Part
@@ -185,12 +186,15 @@ def encode_response(header: RequestHeader, message: Message) -> bytes:
 
 def decode_response(header: RequestHeader, frame: Buffer) -> Response:
     """The answer to the request of `header`; raises ProtocolError for another correlation id or bad bytes."""
-    spec = API[header.api_key]
-    version = header.api_version
+    return API[header.api_key].response.decode(frame, header.api_version, response_start(header, frame))
+
+
+def response_start(header: RequestHeader, frame: Buffer) -> int:
+    """Where the body of the answer to `header` starts."""
     try:
         (correlation_id,) = _CORRELATION(frame)
         position = 4
-        if spec.response_header_version(version) == 1:
+        if header.api_version >= _HEADER_1_FROM[header.api_key]:
             count = frame[4]
             position = 5
             if count:
@@ -201,4 +205,4 @@ def decode_response(header: RequestHeader, frame: Buffer) -> Response:
         raise ProtocolError(
             f"expected a response with correlation id {header.correlation_id}, received {correlation_id}"
         )
-    return spec.response.decode(frame, version, position)
+    return position

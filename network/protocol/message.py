@@ -2,18 +2,22 @@
 
 A class body lists fields (see `fields`); the metaclass turns them into slots, a keyword constructor in which every
 field has a default, equality and repr. Encode and decode functions are compiled the first time that a (message,
-version) is used.
+version) is used. A message can also be read and written as flat rows, without objects (see `codec.rows`).
 """
 
 from __future__ import annotations
 
-import struct as _struct
-from typing import TYPE_CHECKING, Any, ClassVar, Final, Self, TypeAlias, cast, dataclass_transform
+import struct
+import sys
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeAlias, TypeVar, cast, dataclass_transform
 
+from odradek.network.protocol.codec import rows
 from odradek.network.protocol.codec.decoding import Decoder, compile_decoder
 from odradek.network.protocol.codec.diagnosis import explain
-from odradek.network.protocol.codec.encoding import Encoder, compile_encoder
-from odradek.network.protocol.codec.primitives import BUFFERS, SEQUENCES, as_buffer
+from odradek.network.protocol.codec.encoding import Encoder, compile_encoder, joined
+from odradek.network.protocol.codec.primitives import BAD_BYTES, BAD_VALUES, left_over, malformed, unencodable
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.fields import NEVER, UNSET, Buffer, Field
 
@@ -22,8 +26,9 @@ if TYPE_CHECKING:
 
     Part: TypeAlias = bytes | memoryview | FileRange
 
-_BAD_BYTES = (_struct.error, IndexError, UnicodeDecodeError)
-_BAD_VALUES = (_struct.error, AttributeError, TypeError, UnicodeEncodeError, OverflowError)
+T = TypeVar("T")
+
+_VERSION = struct.Struct(">h").unpack_from
 
 
 @dataclass_transform(kw_only_default=True, eq_default=True)
@@ -120,6 +125,21 @@ def _shown(value: Any) -> str:
     return repr(value)
 
 
+class _ByVersion(dict[int, T]):
+    """One function for each version of a message, compiled when it is first asked for."""
+
+    __slots__ = ("_compile", "_message")
+
+    def __init__(self, message: type[Message], compile_version: Callable[[type[Message], int], T]) -> None:
+        self._message, self._compile = message, compile_version
+
+    def __missing__(self, version: int) -> T:
+        if not self._message.MIN_VERSION <= version <= self._message.MAX_VERSION:
+            raise ProtocolError(f"{self._message.__name__} has no version {version}")
+        function = self[version] = self._compile(self._message, version)
+        return function
+
+
 class Message(Struct):
     """A struct with versions: a request, a response, or a stored payload."""
 
@@ -128,6 +148,13 @@ class Message(Struct):
     MAX_VERSION: ClassVar[int] = 0
     FLEXIBLE_VERSION: ClassVar[int] = NEVER
     """The first version with compact lengths and tagged fields; NEVER if there is none."""
+
+    decode_rows: ClassVar[Mapping[int, rows.Decoder]]
+    """By version: `(frame, position, most entries) -> row`. Raises ProtocolError or TooManyEntriesError."""
+    encode_rows: ClassVar[Mapping[int, rows.Encoder]]
+    """By version: `(row) -> bytes`. Raises ProtocolError."""
+    frame_rows: ClassVar[Mapping[int, rows.Framer]]
+    """By version, for a response: `(correlation id, row) -> the whole frame as a gather list`."""
 
     _decoders: ClassVar[dict[int, Decoder]]
     _encoders: ClassVar[dict[int, Encoder]]
@@ -139,32 +166,31 @@ class Message(Struct):
         cls.API_KEY = key
         cls.MIN_VERSION, cls.MAX_VERSION = versions
         cls.FLEXIBLE_VERSION = flexible
-        cls._decoders = {}
-        cls._encoders = {}
+        cls._decoders = _ByVersion(cls, compile_decoder)
+        cls._encoders = _ByVersion(cls, compile_encoder)
+        cls.decode_rows = _ByVersion(cls, rows.compile_decoder)
+        cls.encode_rows = _ByVersion(cls, rows.compile_encoder)
+        cls.frame_rows = _ByVersion(cls, rows.compile_framer)
 
     @classmethod
     def decode(cls, data: Buffer, version: int, offset: int = 0) -> Self:
         """Decode `data[offset:]`, which the message must fill to the last byte; raises ProtocolError."""
-        decoder = cls._decoders.get(version) or cls._compile_decoder(version)
         size = len(data)
         try:
-            message, end = decoder(data, offset, size)
-        except _BAD_BYTES as error:
-            raise ProtocolError(f"{cls.__name__} v{version} is malformed: {error}") from error
+            message, end = cls._decoders[version](data, offset, size)
+        except BAD_BYTES as error:
+            raise malformed(cls.__name__, version, error) from error
         if end != size:
-            raise ProtocolError(
-                f"{cls.__name__} v{version} ends at byte {end} of {size}: the message length does not match its fields"
-            )
+            raise left_over(cls.__name__, version, end, size)
         return cast(Self, message)
 
     @classmethod
     def decode_from(cls, data: Buffer, offset: int, version: int) -> tuple[Self, int]:
         """Decode at `offset`; returns the message and where it ends. Raises ProtocolError."""
-        decoder = cls._decoders.get(version) or cls._compile_decoder(version)
         try:
-            return decoder(data, offset, len(data))
-        except _BAD_BYTES as error:
-            raise ProtocolError(f"{cls.__name__} v{version} is malformed: {error}") from error
+            return cls._decoders[version](data, offset, len(data))
+        except BAD_BYTES as error:
+            raise malformed(cls.__name__, version, error) from error
 
     def encode(self, version: int) -> bytes:
         """The whole message as bytes; file ranges are read, not released. Raises ProtocolError for a value that has no
@@ -172,35 +198,14 @@ class Message(Struct):
         parts: list[Any] = []
         marks: list[int] = []
         self.encode_into(parts, marks, version)
-        if marks:
-            _read_marked(parts, marks)
-        return b"".join(parts)
+        return joined(parts, marks) if marks else b"".join(parts)
 
     def encode_into(self, parts: list[Any], marks: list[int], version: int) -> None:
         """Append pieces to `parts`, and to `marks` the indexes of those that hold records."""
-        encoder = self._encoders.get(version) or self._compile_encoder(version)
         try:
-            encoder(self, parts, marks)
-        except _BAD_VALUES as error:
-            reason = explain(self, version) or str(error)
-            raise ProtocolError(f"{type(self).__name__} v{version} cannot be encoded: {reason}") from error
-
-    @classmethod
-    def _check_version(cls, version: int) -> None:
-        if not cls.MIN_VERSION <= version <= cls.MAX_VERSION:
-            raise ProtocolError(f"{cls.__name__} has no version {version}")
-
-    @classmethod
-    def _compile_decoder(cls, version: int) -> Decoder:
-        cls._check_version(version)
-        decoder = cls._decoders[version] = compile_decoder(cls, version)
-        return decoder
-
-    @classmethod
-    def _compile_encoder(cls, version: int) -> Encoder:
-        cls._check_version(version)
-        encoder = cls._encoders[version] = compile_encoder(cls, version)
-        return encoder
+            self._encoders[version](self, parts, marks)
+        except BAD_VALUES as error:
+            raise unencodable(type(self).__name__, version, explain(self, version) or error) from error
 
 
 class Request(Message):
@@ -214,6 +219,12 @@ class Response(Message):
 class StoredPayload(Message):
     """The key or value of a record that brokers or clients store: an int16 version comes first."""
 
+    _whole_rows: ClassVar[Mapping[int, rows.Decoder]]
+
+    def __init_subclass__(cls, **options: Any) -> None:
+        super().__init_subclass__(**options)
+        cls._whole_rows = _ByVersion(cls, partial(rows.compile_decoder, is_whole=True))
+
     def encode_versioned(self, version: int | None = None) -> bytes:
         """Version prefix and body; the newest version unless one is named."""
         number = self.MAX_VERSION if version is None else version
@@ -224,41 +235,16 @@ class StoredPayload(Message):
         """Read the prefix, then the body in that version. Raises ProtocolError, also for an unknown version."""
         return cls.decode(data, payload_version(data), 2)
 
+    @classmethod
+    def row_of_versioned(cls, data: Buffer) -> rows.Row:
+        """`decode_versioned` as a flat row."""
+        return cls._whole_rows[payload_version(data)](data, 2, sys.maxsize)
+
 
 def payload_version(data: Buffer) -> int:
     """The version in front of a stored payload; keys of different types differ by it."""
-    if len(data) < 2:
-        raise ProtocolError(f"a stored payload of {len(data)} bytes has no version")
-    return int.from_bytes(data[:2], "big", signed=True)
-
-
-def _read_marked(parts: list[Any], marks: list[int]) -> None:
-    """Replace records that are no buffers by their bytes."""
-    for index in marks:
-        if not isinstance(parts[index], BUFFERS):
-            parts[index] = as_buffer(parts[index])
-
-
-COPY_BELOW: Final = 4096
-"""Record buffers up to this many bytes are copied into the piece around them: cheaper than a piece of their own."""
-
-
-def gather(parts: list[Any], marks: list[int]) -> list[Part]:
-    """Join the pieces between records; records (at the indexes `marks`) stay as they are unless they are small."""
-    out: list[Part] = []
-    start = 0
-    for index in marks:
-        part = parts[index]
-        if isinstance(part, SEQUENCES):
-            pieces = part
-        elif isinstance(part, BUFFERS) and len(part) <= COPY_BELOW:
-            continue
-        else:
-            pieces = (part,)
-        if start < index:
-            out.append(b"".join(parts[start:index]))
-        out.extend(memoryview(piece) if isinstance(piece, bytearray) else piece for piece in pieces)
-        start = index + 1
-    if start < len(parts):
-        out.append(b"".join(parts[start:]))
-    return out
+    try:
+        version: int = _VERSION(data)[0]
+    except struct.error:
+        raise ProtocolError(f"a stored payload of {len(data)} bytes has no version") from None
+    return version

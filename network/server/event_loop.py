@@ -56,6 +56,7 @@ class EventLoop:
     def prepare(selector: selectors.BaseSelector) -> asyncio.AbstractEventLoop:
         """A loop for `move_to`. Raises OSError without descriptors."""
         loop = asyncio.SelectorEventLoop(selector)
+        loop.set_debug(False)  # that mode refuses the calls of a thread that has borrowed the loop
         loop.set_exception_handler(_log_error)
         return loop
 
@@ -121,6 +122,10 @@ class EventLoop:
         self._timers[timer] = callback, arguments
         timer.handle = self._loop.call_later(delay_s, self._run_timer, timer)
         return timer
+
+    @property
+    def has_calls_due(self) -> bool:
+        return bool(self._soon)
 
     def _run_next(self) -> None:
         if self._soon:

@@ -8,7 +8,8 @@ from typing import Self
 
 from odradek.log.records.batch import HEADER_SIZE, MAX_INT32, Buffer, RecordBatch, write_header
 from odradek.log.records.compression.codecs import Codec, compress
-from odradek.log.records.record import batch_attributes, encode_record, iter_records
+from odradek.log.records.core import Writer
+from odradek.log.records.record import batch_attributes, iter_records
 
 NewRecord = tuple[int, Buffer | None, Buffer | None, Sequence[tuple[str, Buffer | None]]]
 """Timestamp, key, value and headers."""
@@ -27,12 +28,10 @@ class Batch:
     @classmethod
     def of(cls, records: Sequence[NewRecord], codec: int = Codec.NONE) -> Self:
         """A batch of one or more records."""
-        base = records[0][0]
-        encoded = [
-            encode_record(index, timestamp - base, key, value, headers)
-            for index, (timestamp, key, value, headers) in enumerate(records)
-        ]
-        return cls(packed(b"".join(encoded), codec), len(records), codec, base, max(each[0] for each in records))
+        base, writer = records[0][0], Writer()
+        for index, (timestamp, key, value, headers) in enumerate(records):
+            writer.put_record(timestamp - base, index, key, value, headers)
+        return cls(packed(writer.view(), codec), len(records), codec, base, max(each[0] for each in records))
 
     def stamp(self, producer_id: int, producer_epoch: int, base_sequence: int, *, transactional: bool = False) -> None:
         """Write the header; may be repeated with another producer id."""

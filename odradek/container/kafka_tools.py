@@ -21,15 +21,16 @@ from odradek.cli.connection.local_broker import reachable
 from odradek.cli.connection.presence import no_topics
 from odradek.cli.main import errors_reported, odradek
 from odradek.cli.records import consume
-from odradek.cli.records.consuming.formats import Fields, Format
+from odradek.cli.records.consuming.formats import Fields
 from odradek.cli.records.consuming.printer import Printer
+from odradek.cli.records.lines import Part
 from odradek.cli.terminal.output import note
 from odradek.client.admin.topics import partition_count
 from odradek.client.errors import CommandError
 from odradek.container.kafka_tool_flags import TOOLS, Line, usage
 from odradek.dev.polling import wait_until
 from odradek.log.records.batch import LOG_APPEND_TIME
-from odradek.log.records.record import Record
+from odradek.log.records.record import Header
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -191,26 +192,26 @@ def _make_printer(line: Line, out: BinaryIO, maximum: int | None) -> Printer:
     fields = Fields(null, out.isatty())
     key, value, header = (_deserializer(line, part, fields) for part in ("key", "value", "headers"))
 
-    def timestamp(_: TopicPartition, record: Record) -> bytes:
+    def timestamp(number: int) -> bytes:
         kind = b"LogAppendTime" if printer.timestamp_type == LOG_APPEND_TIME else b"CreateTime"
-        return b"NO_TIMESTAMP" if printer.timestamp_type < 0 else b"%b:%d" % (kind, record.timestamp)
+        return b"NO_TIMESTAMP" if printer.timestamp_type < 0 else b"%b:%d" % (kind, number)
 
-    def headers(_: TopicPartition, record: Record) -> bytes:
-        pairs = (b"%b:%b" % (fields.text(name.encode()), header(data)) for name, data in record.headers)
-        return comma.join(pairs) or b"NO_HEADERS"
+    def headers(pairs: Sequence[Header]) -> bytes:
+        return comma.join(b"%b:%b" % (fields.text(name.encode()), header(data)) for name, data in pairs)
 
-    columns: dict[str, Format] = {
-        "timestamp": timestamp,
-        "partition": lambda partition, _: b"Partition:%d" % partition.partition,
-        "offset": lambda _, record: b"Offset:%d" % record.offset,
-        "headers": headers,
-        "key": lambda _, record: key(record.key),
-        "value": lambda _, record: value(record.value),
-    }
-    shown = [column for name, column in columns.items() if line.is_true(f"print.{name}", str(name == "value"))]
+    names = ("timestamp", "partition", "offset", "headers", "key", "value")
+    shown = [name for name in names if line.is_true(f"print.{name}", str(name == "value"))]
 
-    def form(partition: TopicPartition, record: Record) -> bytes:
-        return tab.join([column(partition, record) for column in shown]) + end if shown else b""
+    def form(partition: TopicPartition) -> list[Part]:
+        columns = {
+            "timestamp": [Part("timestamp", convert=timestamp)],
+            "partition": [Part("text", b"Partition:%d" % partition.partition)],
+            "offset": [Part("text", b"Offset:"), Part("offset")],
+            "headers": [Part("headers", b"NO_HEADERS", headers)],
+            "key": [Part("key", key(None), key)],
+            "value": [Part("value", value(None), value)],
+        }
+        return [part for name in shown for part in (*columns[name], Part("text", end if name == shown[-1] else tab))]
 
     printer = Printer(out, form, maximum)
     return printer

@@ -2,14 +2,25 @@
 
 from __future__ import annotations
 
+import math
 import selectors
 import socket
+import struct
 import sys
 from collections.abc import Coroutine, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-__all__ = ["REUSE_ADDRESS", "Selector", "connect", "limit_silence", "refuse_quickly", "run_loop", "send_joined"]
+__all__ = [
+    "REUSE_ADDRESS",
+    "Selector",
+    "connect",
+    "limit_calls",
+    "limit_silence",
+    "refuse_quickly",
+    "run_loop",
+    "send_joined",
+]
 
 REUSE_ADDRESS: Final = int(sys.platform != "win32")
 """The value of `SO_REUSEADDR` for a listener. Windows needs no option to bind a port again, and with this one it would
@@ -44,6 +55,19 @@ def limit_silence(sock: socket.socket, seconds: int) -> None:
     for name in values.keys() & vars(socket).keys():
         with suppress(OSError):  # Python names options that Wine and some sandboxes refuse
             sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), values[name])
+
+
+def limit_calls(sock: socket.socket, seconds: float) -> None:
+    """Like `settimeout`, with which Python polls before each call. Here the kernel keeps the time where it can.
+
+    A call that is late then raises `BlockingIOError`. TLS would repeat such a call for ever.
+    """
+    if type(sock) is not socket.socket or sys.platform != "linux" or sys.maxsize < 2**32:
+        sock.settimeout(seconds)
+        return
+    sock.settimeout(None)
+    for option in (socket.SO_RCVTIMEO, socket.SO_SNDTIMEO):
+        sock.setsockopt(socket.SOL_SOCKET, option, struct.pack("ll", *divmod(math.ceil(seconds * 1e6), 1_000_000)))
 
 
 def send_joined(sock: socket.socket, parts: Sequence[bytes | bytearray | memoryview]) -> int:

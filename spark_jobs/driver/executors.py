@@ -74,6 +74,8 @@ def prepare_executors(context: Any, job: str) -> list[str]:
             raise click.ClickException(advice(each["host"], each["python"], packages))
     for version in sorted({each["version"] for each in reports} - {VERSION, None}):
         notes.append(f"warning: executors have Odradek {version}, but this driver has {VERSION}")
+    if slower := [each for each in reports if each["slower"]]:
+        notes.append(f"warning: on the executor {slower[0]['host']}, {slower[0]['slower']}")
     return notes
 
 
@@ -121,12 +123,15 @@ def _inspector(modules: Sequence[str], libraries: Sequence[str]) -> Callable[[in
             "python": sys.executable,
             "version": None,
             "missing": [],
+            "slower": None,
         }
         if is_there("odradek"):
             try:
                 report["version"] = importlib.import_module("odradek.network.version").VERSION
                 for module in modules:
                     importlib.import_module(module)
+                if is_there("odradek.platform.compiled"):  # an installed Odradek may be of an earlier release
+                    report["slower"] = importlib.import_module("odradek.platform.compiled").slower_notice()
             except ModuleNotFoundError as error:
                 report["missing"] = [each for each in libraries if not is_there(each)] or [error.name]
         return report

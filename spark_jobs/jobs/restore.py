@@ -98,15 +98,22 @@ def run(
         if not wanted and not created:
             say(nothing)
             return {"records": 0}
-        for name in sorted({target or name for name in sources & catalog.keys()} - created):
-            say(f"warning: topic {name} exists, so it gets neither the archived settings nor the groups")
+        names = {name: target or name for name in sorted(sources & catalog.keys())}
+        existing = sorted(set(names.values()) - created)
+        filled = _filled(server, existing)
+        for name in existing:
+            if name in filled:
+                say(f"warning: topic {name} has had records, so it gets neither the archived settings nor the groups")
+            else:
+                say(f"topic {name} exists, and keeps its own settings")
         result = _write(frame, sink_options, wanted, target, keep_partitions, verify) if wanted else {"records": 0}
+        names = {name: new for name, new in names.items() if new not in filled}
         # The settings and positions of one topic do not fit the merged records of several.
-        names = {name: target or name for name in sorted(sources & catalog.keys()) if (target or name) in created}
         if names and not result.get("mismatches") and (target is None or len(sources) == 1):
             refused = []
             for name, new in names.items():
-                refused += steps.bring_settings(client, new, catalog[name].settings, extents.get(name))
+                if new in created:
+                    refused += steps.bring_settings(client, new, catalog[name].settings, extents.get(name))
             refused += _move_groups(client, server, frame, catalog, names, wanted if keep_partitions else None)
             result |= {"not_restored": refused} if refused else {}
     return result
@@ -114,7 +121,7 @@ def run(
 
 def _check_absent(frame: Any, server: Mapping[str, str], topics: list[str]) -> None:
     """Raise click.ClickException if one of these topics has an archived record, as after an earlier restore."""
-    if not (filled := sorted({topic for (topic, _), end in _ends(server, topics).items() if end})):
+    if not (filled := _filled(server, topics)):
         return
     present = frame.sparkSession.read.format("odradek").options(**server, subscribe=",".join(filled)).load()
     identity = ("topic", "xxhash64(key, value, timestamp)")
@@ -274,6 +281,11 @@ def _ends(server: Mapping[str, str], topics: list[str]) -> dict[Partition, int]:
     with ClusterMetadata(options) as cluster:
         found = cluster.partitions(options, tolerate_missing=True)
         return cluster.log_ends(found)
+
+
+def _filled(server: Mapping[str, str], topics: list[str]) -> list[str]:
+    """Those of the topics that have ever had a record."""
+    return sorted({topic for (topic, _), end in _ends(server, topics).items() if end})
 
 
 def _written(

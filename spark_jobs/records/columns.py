@@ -1,10 +1,6 @@
 """Arrow columns from positions in a buffer.
 
-Binary values are copied once, into memory of just their size. Without the compiler of loops Arrow gathers them: one
-array is laid over the raw buffer, whose odd slots are the values and whose even slots are the bytes between them, and
-``take`` copies the odd ones, into memory that grows meanwhile. That needs positions in ascending order, which the walk
-gives. Both need buffers below 2 GiB, which the decoder guarantees.
-
+Binary values are copied once, into memory of just their size.
 Arrays are laid over buffers, because ``pa.array`` imports pandas, which a new worker would pay for.
 """
 
@@ -18,8 +14,10 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
-from odradek.spark_jobs.records import decode_loop
-from odradek.spark_jobs.records.decode_loop import COMPILED, Int64s
+from odradek.log.records.core import Reader
+from odradek.spark_jobs.records.column_loops import Fields, find_headers
+
+Int64s = npt.NDArray[np.int64]
 
 logger = logging.getLogger("spark_jobs.decode")
 
@@ -47,47 +45,34 @@ def arrow_schema(columns: tuple[str, ...]) -> pa.Schema:
     return pa.schema([known[name] for name in columns])
 
 
-def gather(data: Any, table: Int64s, start: int, end: int) -> pa.Array:
-    """A binary array of ``data[row[start]:row[end]]`` for each row; an end of -1 is null. Starts must ascend."""
-    if not COMPILED:
-        return _taken(data, table[:, start], table[:, end])
-    count = len(table)
-    total, nulls = decode_loop.total_bytes(table, start, end)
-    if nulls == count:
-        return pa.nulls(count, pa.binary())
-    offsets = np.empty(count + 1, dtype=np.int32)
-    values = np.empty(total, dtype=np.uint8)
-    decode_loop.copy_values(data, table, start, end, values, offsets)
-    valid = pa.py_buffer(np.packbits(table[:, end] >= 0, bitorder="little")) if nulls else None
-    return pa.BinaryArray.from_buffers(pa.binary(), count, [valid, pa.py_buffer(offsets), pa.py_buffer(values)], nulls)
+def joined(data: memoryview, edges: Int64s) -> tuple[npt.NDArray[np.int32], npt.NDArray[np.uint8], int]:
+    """The offsets and the bytes of ``data[start:end]`` for each row of `edges`, and how many have an end of -1."""
+    fields, offsets = Fields(data, edges.data), np.empty(len(edges) + 1, np.int32)
+    nulls = fields.measure(offsets.data)
+    content = np.empty(offsets[-1], np.uint8)
+    if len(content):
+        fields.join(content.data)
+    return offsets, content, nulls
 
 
-def _taken(data: Any, starts: Int64s, ends: Int64s) -> pa.Array:
-    count = len(starts)
-    nulls = ends < 0
-    has_nulls = bool(nulls.any())
-    if has_nulls and bool(nulls.all()):
-        return pa.nulls(count, pa.binary())
-    offsets = np.empty(2 * count + 1, dtype=np.int32)
-    offsets[0] = 0
-    offsets[1::2] = starts
-    offsets[2::2] = np.where(nulls, starts, ends) if has_nulls else ends
-    laid = pa.BinaryArray.from_buffers(pa.binary(), 2 * count, [None, pa.py_buffer(offsets), pa.py_buffer(data)])
-    indices = np.arange(1, 2 * count, 2, dtype=np.int32)
-    return laid.take(pa.array(indices, mask=nulls) if has_nulls else pa.array(indices))
+def gather(data: memoryview, edges: Int64s) -> pa.Array:
+    """A binary array of those values; an end of -1 is null."""
+    offsets, content, nulls = joined(data, edges)
+    buffers = [_validity(edges[:, 1] < 0) if nulls else None, pa.py_buffer(offsets), pa.py_buffer(content)]
+    return pa.Array.from_buffers(pa.binary(), len(edges), buffers, nulls)
 
 
-def headers_column(data: Any, records: Int64s, headers: Int64s) -> pa.Array:
-    """``array<struct<key, value>>``; a record without headers is null, as in Spark's connector."""
-    marks = records[:, decode_loop.HEADERS_FROM]
-    none = marks < 0
-    offsets = np.empty(len(records) + 1, dtype=np.int32)
-    offsets[:-1] = np.where(none, -1 - marks, marks)
-    offsets[-1] = len(headers)
-    names = gather(data, headers, decode_loop.HEADER_KEY_START, decode_loop.HEADER_KEY_END)
-    values = gather(data, headers, decode_loop.HEADER_VALUE_START, decode_loop.HEADER_VALUE_END)
-    pairs = pa.StructArray.from_arrays([_as_text(names), values], fields=list(HEADER_TYPE))
-    return pa.Array.from_buffers(HEADERS_TYPE, len(records), [_validity(none), pa.py_buffer(offsets)], children=[pairs])
+def headers_column(data: memoryview, headers: Int64s) -> pa.Array:
+    """From each record's position and count of headers. A record without any is null, as in Spark's connector."""
+    offsets = np.zeros(len(headers) + 1, np.int32)
+    np.cumsum(headers[:, 1], out=offsets[1:])
+    names, contents = np.empty((2, offsets[-1], 2), np.int64)
+    if offsets[-1]:
+        find_headers(Reader(data), headers.data, names.data, contents.data)
+    parts = [_as_text(gather(data, names)), gather(data, contents)]
+    pairs = pa.StructArray.from_arrays(parts, fields=list(HEADER_TYPE))
+    buffers = [_validity(headers[:, 1] == 0), pa.py_buffer(offsets)]
+    return pa.Array.from_buffers(HEADERS_TYPE, len(headers), buffers, children=[pairs])
 
 
 def _validity(nulls: npt.NDArray[np.bool_]) -> pa.Buffer | None:

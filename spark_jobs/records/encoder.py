@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any
+from functools import cached_property
 
 import numpy as np
-import numpy.typing as npt
 import pyarrow as pa
 
 from odradek.client.outgoing import Batch, packed
+from odradek.log.records.batch import HEADER_SIZE
 from odradek.log.records.compression.codecs import Codec
-from odradek.spark_jobs.records import encode_loop as enc
-from odradek.spark_jobs.records.encode_loop import Int64s
-from odradek.spark_jobs.records.loops.compiled import as_buffer, new_buffer
+from odradek.log.records.core import Writer
+from odradek.spark_jobs.records.column_loops import Fields, RowWriter
+from odradek.spark_jobs.records.columns import Int64s
 
 
 class RowError(ValueError):
@@ -25,7 +25,7 @@ class RowError(ValueError):
 class Slices:
     """Binary values in a buffer: (start, end) by row, an end of -1 being null."""
 
-    data: Any
+    data: memoryview
     edges: Int64s
 
     @classmethod
@@ -42,17 +42,21 @@ class Slices:
         found[:, 1] = edges[1:]
         if array.null_count:
             found[~array.is_valid().to_numpy(zero_copy_only=False), 1] = -1
-        return cls(as_buffer(data if data is not None else b""), found)
+        return cls(memoryview(data or b"").cast("B"), found)
 
     @classmethod
     def nulls(cls, count: int) -> Slices:
         """All null."""
-        return cls(as_buffer(b"\0"), np.tile(np.array([0, -1], np.int64), (count, 1)))
+        return cls(memoryview(b""), np.tile(np.array([0, -1], np.int64), (count, 1)))
 
-    @property
-    def total(self) -> int:
-        """Bytes of all values."""
-        return int(np.maximum(self.edges[:, 1] - self.edges[:, 0], 0).sum())
+    def fields(self) -> Fields:
+        return Fields(self.data, self.edges.data)
+
+    def hashes(self) -> Int64s:
+        """The 31 bits of murmur2 by which Kafka's clients place a key, and -1 for null."""
+        found = np.empty(len(self.edges), np.int64)
+        self.fields().hash(found.data)
+        return found
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +90,7 @@ def _names_null(edges: Int64s, keys: Slices) -> bool:
     return bool((nulls[edges[:, 1]] > nulls[edges[:, 0]]).any())
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Columns:
     """The columns of some rows, ready for the loop; timestamps in ms."""
 
@@ -95,51 +99,23 @@ class Columns:
     headers: Headers
     timestamps: Int64s
 
-    @property
-    def capacity(self) -> int:
-        """The most that the records of all rows take, each with a batch header of its own."""
-        count = len(self.timestamps)
-        names = len(self.headers.keys.edges)
-        content = self.keys.total + self.values.total + self.headers.keys.total + self.headers.values.total
-        return content + count * (enc.RECORD_OVERHEAD + enc.BATCH_HEADER) + names * enc.HEADER_OVERHEAD
+    @cached_property
+    def rows(self) -> RowWriter:
+        keys, values, headers = self.keys.fields(), self.values.fields(), self.headers
+        return RowWriter(
+            self.timestamps.data, keys, values, headers.edges.data, headers.keys.fields(), headers.values.fields()
+        )
 
 
-def encode_batches(columns: Columns, rows: npt.NDArray[np.int64], limit: int, codec: int) -> Iterator[Batch]:
-    """The rows, in order, as batches of at most ``limit`` bytes before compression."""
-    part = rows if len(rows) < len(columns.timestamps) else None
-    out = new_buffer(_capacity(columns, part))
-    table = np.empty((len(rows), enc.TABLE_COLUMNS), np.int64)
-    headers = columns.headers
-    count, _ = enc.encode_records(
-        rows,
-        columns.keys.data,
-        columns.keys.edges,
-        columns.values.data,
-        columns.values.edges,
-        columns.timestamps,
-        headers.edges,
-        headers.keys.data,
-        headers.keys.edges,
-        headers.values.data,
-        headers.values.edges,
-        limit,
-        out,
-        0,
-        table,
-    )
-    view = memoryview(out)
-    for row in table[:count]:
-        start, end = int(row[enc.START]), int(row[enc.END])
-        data = view[start - enc.BATCH_HEADER : end] if codec == Codec.NONE else packed(view[start:end], codec)
-        yield Batch(data, int(row[enc.COUNT]), codec, int(row[enc.BASE_TIMESTAMP]), int(row[enc.MAX_TIMESTAMP]))
-
-
-def _capacity(columns: Columns, rows: npt.NDArray[np.int64] | None) -> int:
-    if rows is None:
-        return columns.capacity
-    content = sum(int(np.maximum(s.edges[rows, 1] - s.edges[rows, 0], 0).sum()) for s in (columns.keys, columns.values))
-    edges = columns.headers.edges[rows]
-    names = int((edges[:, 1] - edges[:, 0]).sum())
-    if names:
-        content += columns.headers.keys.total + columns.headers.values.total
-    return content + len(rows) * (enc.RECORD_OVERHEAD + enc.BATCH_HEADER) + names * enc.HEADER_OVERHEAD
+def encode_batches(columns: Columns, rows: Int64s, limit: int, codec: int) -> Iterator[Batch]:
+    """The rows, in order, as batches of at most ``limit`` bytes before compression. A larger record is alone in one."""
+    left = rows.data
+    writer = Writer(np.empty(columns.rows.room(left), np.uint8).data)
+    while len(left):
+        start = writer.reserve(HEADER_SIZE)
+        count, base_timestamp, max_timestamp = columns.rows.fill(writer, left, start + limit)
+        data = writer.view()[start:]  # an uncompressed batch is sent from where it was written
+        if codec != Codec.NONE:
+            data, writer.size = packed(data[HEADER_SIZE:], codec), start
+        yield Batch(data, count, codec, base_timestamp, max_timestamp)
+        left = left[count:]

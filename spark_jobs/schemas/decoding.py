@@ -20,14 +20,13 @@ from odradek.schemas.registry.client import AVRO, PROTOBUF, Registry, Schema
 from odradek.schemas.registry.lookups import for_one_batch
 from odradek.spark_jobs.connector.writing.sink import write_batches
 from odradek.spark_jobs.options.write import WriteOptions
-from odradek.spark_jobs.records.decode_loop import Int64s
-from odradek.spark_jobs.records.loops.warmup import allowance
+from odradek.spark_jobs.records.columns import Int64s
 from odradek.spark_jobs.schemas.avro.decoder import AvroDecoder
 from odradek.spark_jobs.schemas.carried import check_carried
-from odradek.spark_jobs.schemas.columnar.arrays import valid_of
+from odradek.spark_jobs.schemas.columnar.arrays import taken, valid_of
 from odradek.spark_jobs.schemas.columnar.program import Program
 from odradek.spark_jobs.schemas.decoders import Decoder
-from odradek.spark_jobs.schemas.framing import frames_of
+from odradek.spark_jobs.schemas.framing import Frames, frames_of
 from odradek.spark_jobs.schemas.json_schema.decoder import JsonDecoder
 from odradek.spark_jobs.schemas.originals import letter_columns
 from odradek.spark_jobs.schemas.protobuf.decoder import ProtobufDecoder
@@ -182,13 +181,19 @@ class Decode(ColumnWork):
         return dead_letter_batch(batch, self.column, errors)
 
     def _by_batch(self, batches: Iterator[pa.RecordBatch]) -> Iterator[tuple[pa.RecordBatch, pa.Array, dict[int, str]]]:
-        """Each with its values and errors. A few are decoded at once, since each schema has a cost for every run."""
+        """Each with its values and errors.
+
+        Each schema has a cost for every run, and each batch of a run takes memory. So a run has as many batches as the
+        run before had schemas, up to a few.
+        """
         decoder, prefix = self.new_decoder(), "cannot decode the key: " if self.part == "key" else ""
-        while some := _next_few(batches):
+        schemas = 1
+        while some := _next_few(batches, min(schemas, _JOINED_BATCHES)):
             framed = [with_headers(each, self.column, self.part) for each in some]
             columns = [each.cast(pa.large_binary()) for each, _ in framed]
-            decoded, errors = self.decode(decoder, pa.concat_arrays(columns) if columns[1:] else columns[0])
-            start = 0
+            frames = frames_of(pa.concat_arrays(columns) if columns[1:] else columns[0])
+            decoded, errors = self._decode_frames(decoder, frames)
+            schemas, start = len(frames.groups) or 1, 0
             for batch, (_, refused) in zip(some, framed, strict=True):
                 own = {row - start: text for row, text in errors.items() if start <= row < start + batch.num_rows}
                 reasons = {row: prefix + text for row, text in (own | refused).items()}
@@ -211,22 +216,25 @@ class Decode(ColumnWork):
 
     def decode(self, decoder: Decoder, column: pa.Array) -> tuple[pa.Array, dict[int, str]]:
         """The decoded column, null where there is an error, and the errors by row."""
-        frames = frames_of(column)
+        return self._decode_frames(decoder, frames_of(column))
+
+    def _decode_frames(self, decoder: Decoder, frames: Frames) -> tuple[pa.Array, dict[int, str]]:
         errors, registry = dict(frames.errors), for_one_batch(self.registry, self.reader.id)
         parts: list[tuple[Int64s, pa.Array]] = []
         values: dict[int, Any] = {}
-        is_columnar = hasattr(decoder, "program") and not allowance.take_records(len(column))
         for number, rows in frames.groups.items():
             try:
                 writer = self._writer(registry, number)
-                program = _program(cast("Any", decoder), writer) if is_columnar else None
+                program = _program(cast("Any", decoder), writer) if hasattr(decoder, "program") else None
             except MissingPackageError:
                 raise
             except (UnknownSchemaError, UnsupportedSchemaError) as error:
                 errors |= dict.fromkeys(rows.tolist(), str(error))
                 continue
             is_left = np.ones(len(rows), np.bool_)
-            for positions, array in () if program is None else program.read(frames.data, frames.spans[rows]):
+            for positions, array in (
+                () if program is None else program.read(frames.data, frames.spans.take(rows, axis=0))
+            ):
                 parts.append((rows[positions], array))
                 is_left[positions] = False
             for row in rows[is_left].tolist():
@@ -238,7 +246,7 @@ class Decode(ColumnWork):
                     errors[row] = str(error)
         if values:
             parts.append((np.fromiter(values, np.int64), _to_arrow(decoder, values, errors)))
-        return _in_order(parts, len(column), decoder.arrow_type), errors
+        return _in_order(parts, len(frames.spans), decoder.arrow_type), errors
 
     def _writer(self, registry: Registry, number: int) -> Schema:
         writer = self.reader if number == self.reader.id else registry.by_id(number)
@@ -249,9 +257,9 @@ class Decode(ColumnWork):
         return writer
 
 
-def _next_few(batches: Iterator[pa.RecordBatch]) -> list[pa.RecordBatch]:
+def _next_few(batches: Iterator[pa.RecordBatch], most: int) -> list[pa.RecordBatch]:
     some, size = [], 0
-    for batch in itertools.islice(batches, _JOINED_BATCHES):
+    for batch in itertools.islice(batches, most):
         some.append(batch)
         if (size := size + batch.get_total_buffer_size()) >= _JOINED_BYTES:
             break
@@ -302,7 +310,7 @@ def _in_order(parts: list[tuple[Int64s, pa.Array]], count: int, kind: pa.DataTyp
         return joined
     places = np.full(count, -1)
     places[rows] = np.arange(len(rows))
-    return joined.take(pa.array(places, mask=places < 0))
+    return taken(joined, places)
 
 
 def _to_arrow(decoder: Decoder, values: dict[int, Any], errors: dict[int, str]) -> pa.Array:

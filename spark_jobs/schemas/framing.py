@@ -10,10 +10,11 @@ import pyarrow as pa
 
 from odradek.schemas.framing import HEAD
 from odradek.schemas.identity import HEAD_SIZES, split
+from odradek.spark_jobs.schemas.columnar.arrays import valid_of
 from odradek.timer.plurals import counted
 
 
-class _Frames(NamedTuple):
+class Frames(NamedTuple):
     """A column taken apart, with the payloads left where they are. What is null is in neither mapping."""
 
     groups: dict[int, npt.NDArray[np.int64]]
@@ -28,23 +29,26 @@ class _Frames(NamedTuple):
         return self.data[self.spans[row, 0] : self.spans[row, 1]].tobytes()
 
 
-def frames_of(column: pa.Array) -> _Frames:
+def frames_of(column: pa.Array) -> Frames:
     wide = column.cast(pa.large_binary())
     _, edges_buffer, data_buffer = wide.buffers()
     if len(wide) == 0:
-        return _Frames({}, {}, np.empty(0, np.uint8), np.empty((0, 2), np.int64))
+        return Frames({}, {}, np.empty(0, np.uint8), np.empty((0, 2), np.int64))
     edges = np.frombuffer(edges_buffer, np.int64, len(wide) + 1, 8 * wide.offset)
     data = np.frombuffer(data_buffer or b"", np.uint8)
-    wrong = wide.is_valid().to_numpy(zero_copy_only=False, writable=True)
+    wrong = valid_of(wide)
     spans, sizes = np.column_stack((edges[:-1], edges[1:])), np.diff(edges)
     groups = {}
     for first, size in HEAD_SIZES.items():
         rows = np.flatnonzero(wrong & (sizes >= size))
         rows = rows[data[edges[rows]] == first]
-        heads = data[edges[rows][:, None] + np.arange(1, size)]
+        if not len(rows):
+            continue
+        ids = np.ndarray(len(data) - size + 1, f"V{size - 1}", data, offset=1, strides=(1,))  # after each position
+        heads = ids[edges[rows]].view(np.uint8).reshape(-1, size - 1)
         for members in _equal_rows(heads.view(">u4")):
             groups[split(bytes([first]) + heads[members[0]].tobytes())[0]] = rows[members]
-        spans[rows, 0] += size
+        spans[:, 0][rows] += size
         wrong[rows] = False
     errors = {}
     for row in np.flatnonzero(wrong).tolist():
@@ -55,11 +59,13 @@ def frames_of(column: pa.Array) -> _Frames:
             errors[row] = (
                 f"the value begins with byte {data[edges[row]]}; the schema registry wire format begins with 0"
             )
-    return _Frames(groups, errors, data, spans)
+    return Frames(groups, errors, data, spans)
 
 
 def _equal_rows(table: npt.NDArray[Any]) -> list[npt.NDArray[np.int64]]:
-    """For each distinct row of a table, its positions in ascending order."""
+    """For each distinct row of a table that is not empty, its positions in ascending order."""
+    if (table == table[0]).all():
+        return [np.arange(len(table))]
     order = np.lexsort(table.T[::-1])
     changes = np.flatnonzero((table[order[1:]] != table[order[:-1]]).any(axis=1))
-    return np.split(order, changes + 1) if len(order) else []
+    return np.split(order, changes + 1)

@@ -13,7 +13,6 @@ FOR_RECORDS = {
     "crc32c": "crc32c",
     "cramjam": "cramjam",
     "lz4": "lz4",
-    **({"backports.zstd": "backports.zstd"} if sys.version_info < (3, 14) else {}),
     "zstandard": "zstandard",
     "click": "click",
 }

@@ -18,6 +18,8 @@ import tempfile
 import zipfile
 from pathlib import Path
 
+from odradek.platform.compiled import MANIFEST, installed_sources, library_of, manifest_of
+
 PACKAGES = ("client", "log", "network", "platform", "schemas", "spark_jobs", "timer")
 MODULES = ("pyspark_odradek.py", "pyspark_odradek_segments.py")
 LIBRARIES = ("webencodings",)
@@ -37,8 +39,7 @@ if sys.version_info < (3, 11):
 _EPILOGUE = b"""
 __path__ = __import__("pkgutil").extend_path(__path__, __name__)
 """
-# Python imports no extension module from a zip, and executors may run on another platform.
-_LEFT_OUT = (".pyc", ".c", ".so")
+_LEFT_OUT = (".pyc", ".pxd", ".so")
 # The same content gives the same zip.
 _DATE = (1980, 1, 1, 0, 0, 0)
 # Spark's two zips go from the path, on which Spark may put them twice; what users have put there stays.
@@ -66,6 +67,11 @@ def build_zip(target: Path) -> int:
     paths = [path for path in paths if path.suffix not in _LEFT_OUT and "__pycache__" not in path.parts]
     paths += [package.parent / name for name in MODULES]
     files = {str(path.relative_to(package.parent)): path.read_bytes() for path in paths}
+    # Even without the compiled loops, the manifest lets an executor use those of an installation with the same sources.
+    manifest = manifest_of(installed_sources())
+    files[f"odradek/platform/{MANIFEST}"] = manifest.encode()
+    if (loops := package / "platform" / library_of(manifest)).exists():
+        files[f"odradek/platform/{loops.name}"] = loops.read_bytes()
     for library in LIBRARIES:
         modules = (each for each in importlib.resources.files(library).iterdir() if each.name.endswith(".py"))
         files |= {f"{library}/{each.name}": each.read_bytes() for each in modules}

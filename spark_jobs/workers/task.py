@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 from collections.abc import Iterator
+from pathlib import Path
 
-from pyspark import TaskContext
+from pyspark import SparkFiles, TaskContext
 
 from odradek.network.allocator import keep_freed_memory
-from odradek.spark_jobs.records.loops import warmup
+from odradek.platform.compiled import slower_notice
 from odradek.spark_jobs.workers.garbage import freeze_imports
+
+logger = logging.getLogger("spark_jobs.source")
 
 _state = {"memory": False}
 
@@ -23,8 +27,16 @@ def task() -> Iterator[None]:
     if not _state["memory"]:
         _state["memory"] = True
         keep_freed_memory()
-        warmup.allowance.rows = 0 if TaskContext.get() is None else warmup.ROWS
+        _say_if_slower()
     try:
         yield
     finally:
         freeze_imports()
+
+
+def _say_if_slower() -> None:
+    """Of all the workers of a job on an executor, the one that creates a file in the job's folder there says it."""
+    if (notice := slower_notice()) and TaskContext.get() is not None:
+        with contextlib.suppress(OSError, AssertionError):  # PySpark asserts that there is such a folder
+            Path(SparkFiles.getRootDirectory(), ".odradek-is-slower").touch(exist_ok=False)
+            logger.warning("%s", notice)

@@ -49,7 +49,7 @@ def hide(monkeypatch, name, code, is_hidden=lambda number: True, *, has_brokers=
 
 def test_a_sender_can_flush_again_after_a_rejection(client, topic, monkeypatch, pauses_are_few):
     sender = Sender(client, topic.name, 0, 0, -1)
-    sender.add(None, b"a")
+    sender.batcher.add(None, b"a", (), client.clock.wall_ms(), 1, -1)
     forget_batch(monkeypatch, 1, ErrorCode.NOT_ENOUGH_REPLICAS)
     with pytest.raises(CommandError, match="NOT_ENOUGH_REPLICAS"):
         sender.flush()
@@ -60,7 +60,7 @@ def test_a_sender_can_flush_again_after_a_rejection(client, topic, monkeypatch, 
 def test_a_sender_that_flushes_again_after_a_timeout_stores_nothing_twice(client, topic, monkeypatch):
     monkeypatch.setattr(ClusterClient, "failover_timeout_ms", 0)
     sender = Sender(client, topic.name, 0, 0, -1)
-    sender.add(None, b"a")
+    sender.batcher.add(None, b"a", (), client.clock.wall_ms(), 1, -1)
     lose_responses(monkeypatch, ProduceResponse, lambda number: number == 1)
     with pytest.raises(ClusterUnavailable):
         sender.flush()
@@ -104,7 +104,7 @@ def test_a_sender_outlasts_a_time_in_which_no_broker_responds(client, topic, mon
             raise outages.pop()
         return metadata(*arguments)
 
-    sender.add(None, b"a")
+    sender.batcher.add(None, b"a", (), client.clock.wall_ms(), 1, -1)
     lose_responses(monkeypatch, ProduceResponse, lambda number: number == 1)
     monkeypatch.setattr(client, "metadata", after_the_outage)
     sender.flush()

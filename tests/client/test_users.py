@@ -1,11 +1,14 @@
 """The behaviour that the command line and the console get from the shared client."""
 
+import io
+
 from odradek.broker.console.api.produce import RecordProducer
 from odradek.broker.console.question import Question
 from odradek.broker.console.reading import offsets
 from odradek.broker.console.records.responses import responses
 from odradek.cli.records.bench_loads import ProduceLoad
 from odradek.cli.records.consuming.ranges import Range
+from odradek.cli.records.consuming.receipts import Pipe, Receipts
 from odradek.cli.records.consuming.session import Session
 from odradek.cli.records.consuming.subscription import Subscription
 from odradek.client.offsets import EARLIEST, LATEST
@@ -39,7 +42,8 @@ def test_produce_without_acks_expects_no_response(topic):
 def test_consume_skips_nothing_of_a_topic_that_is_recreated_between_two_metadata_requests(client, topic, monkeypatch):
     monkeypatch.setattr("odradek.cli.records.consuming.session.METADATA_INTERVAL_MS", 3_600_000)
     topic.write(b"old")
-    session = Session(client, SystemClock(), Subscription([topic.name], 0), Range(EARLIEST, isolation_level=0), print)
+    clock, wanted = SystemClock(), Range(EARLIEST, isolation_level=0)
+    session = Session(client, clock, Subscription([topic.name], 0), wanted, Receipts(Pipe(io.BytesIO()), clock), print)
     session.idle_timeout_ms = 60_000
     session.start()
     records = (record for fetched in session.fetch() for batch in fetched.batches for record in fetched.records(batch))

@@ -170,7 +170,10 @@ def test_a_killed_member_is_removed_long_before_its_session_ends(cluster, pairs,
 
 def test_no_polling_member_is_removed_when_a_proxy_closes_every_connection(cluster, proxy, pairs, direct):
     before, classic = member_ids(direct, pairs), sorted(pairs.keys() - {NEW_PROTOCOL})
-    releases = [hold_rebalance(cluster, direct, group) for group in classic]
+    # If its only broker closes a fetch, KafkaJS leaves and restarts under a new id. So both cuts meet its joins.
+    releases = [hold_rebalance(cluster, direct, "kafkajs")]
+    eventually(lambda: all("The group is rebalancing, re-joining" in each.errors[-1:] for each in pairs["kafkajs"]))
+    releases += [hold_rebalance(cluster, direct, group) for group in classic if group != "kafkajs"]
     for _ in "before the members rejoin", "while their joins wait":
         proxy.cut()
         proxy.resume()

@@ -1,4 +1,4 @@
-"""Every mistake of docs/reference/errors.md is made, and ends as that page says: in one line, with this exit code."""
+"""Every mistake of mistakes.md is made, and ends as that table says: in one line, with this exit code."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ NOBODY = "no.such.host.invalid"
 
 @dataclass(frozen=True)
 class Mistake:
-    """A row of the page."""
+    """A row of the table."""
 
     title: str
     text: str
@@ -47,7 +47,7 @@ class Mistake:
 
 def page() -> dict[str, Mistake]:
     rows = re.findall(
-        r"^\| (.+?) \| `(.+)` \| (\d|-) \|$", (ROOT / "docs/reference/errors.md").read_text(), re.MULTILINE
+        r"^\| (.+?) \| `(.+)` \| (\d|-) \|$", (ROOT / "tests/clients/mistakes.md").read_text(), re.MULTILINE
     )
     return {
         title: Mistake(title, text, None if code == "-" else int(code))

@@ -173,7 +173,7 @@ def test_bad_values(broker: Cluster, monkeypatch: pytest.MonkeyPatch, name: str)
 
 
 @pytest.mark.parametrize("job", JOBS)
-@pytest.mark.parametrize("packages", [["pyspark"], ["pyspark", "pyarrow", "numpy", "llvmlite"]], ids=["pyspark", "all"])
+@pytest.mark.parametrize("packages", [["pyspark"], ["pyspark", "pyarrow", "numpy"]], ids=["pyspark", "all"])
 def test_a_spark_job_without_the_extra(broker: Cluster, job: str, packages: list[str]) -> None:
     valid = valid_values(f"spark {job}", broker.bootstrap_servers)
     words = [str(value) if key[0] != "-" else f"{key}={value}" for key, value in valid.items()]

@@ -5,7 +5,6 @@ import sys
 
 import pytest
 
-from benchmarks.interference import bystander
 from benchmarks.matrix import command, loads, measure
 from benchmarks.matrix.cells import cell_named
 from benchmarks.matrix.clusters import ODRADEK, USER, targets_of
@@ -141,9 +140,3 @@ def test_the_command_measures_variants_and_writes_its_results(tmp_path, monkeypa
     rate, *_, latency = parts.MATRIX.read(found)
     assert (rate.name, list(rate.values), latency.name) == ("commit-1-c2", ["odradek", "pure"], "end-to-end latency")
     assert "| `commit-1-c2` | requests/s |" in output.with_suffix(".md").read_text(encoding="utf-8")
-
-
-def test_every_bystander_is_measured_beside_every_expensive_request(monkeypatch, capsys):
-    rows = list(parts.of_rounds(printed(bystander.main, ["--targets", "odradek"], monkeypatch, capsys)))
-    assert len(rows) == 4 * 3
-    assert all(row.values["odradek"] > 0 for row in rows)

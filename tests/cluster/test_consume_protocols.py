@@ -12,6 +12,7 @@ from odradek.network.client.group_offsets import fetch_offsets
 from odradek.network.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from tests.support import commands, wire
 from tests.support.cluster import running_cluster
+from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 from tests.support.terminals import Output, running_command
 
@@ -113,6 +114,20 @@ def test_beside_a_real_client(cluster, protocol):
         group.write()
         assert sorted(ours.wait_for(60 - len(theirs)) + theirs) == group.written
     assert group.is_finished()
+
+
+@linux_only("the content of a pipe")
+@pytest.mark.parametrize("protocol", ["consumer", "share"])
+def test_what_head_has_dropped_is_delivered_again(cluster, protocol):
+    group = Group(cluster, protocol)
+    group.write()
+    with running_command(*group.arguments, stdout=subprocess.PIPE) as process:
+        head = subprocess.Popen(["head", "-n", "2"], stdin=process.stdout, stdout=subprocess.PIPE, text=True)
+        process.stdout.close()
+        got = head.communicate(timeout=60)[0].split()
+        assert (process.wait(60), process.stderr.read()) == (0, b"")
+    with group.member() as ours:
+        eventually(lambda: {*got, *ours.lines()} == set(group.written), "the other records")
 
 
 def test_a_removed_member_joins_again(cluster):

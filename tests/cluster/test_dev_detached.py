@@ -237,3 +237,12 @@ def test_only_a_plain_cluster_passes_over_disconnected_consumers(tmp_path):
         assert graces(tmp_path / grace) == [grace]
     with Cluster(1) as controlled:
         assert graces(controlled.directory) == []
+
+
+def test_uncompiled_loops_are_reported_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("ODRADEK_NO_EXTENSIONS", "1")
+    started = detach("--brokers", "2", "--port", "0")
+    assert started.out.startswith("ready: ")
+    assert started.err == (
+        "odradek: Odradek's loops over records run uncompiled, which is slower, because ODRADEK_NO_EXTENSIONS is set\n"
+    )

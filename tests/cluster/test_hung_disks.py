@@ -8,7 +8,7 @@ import re
 
 import pytest
 
-from odradek.broker.requests.gates.stalled_disks import MAX_WAITING_BYTES
+from odradek.broker.requests.parking import MAX_BYTES, REQUEST_BYTES
 from odradek.controller.topic_names import TRANSACTION_TOPIC
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.add_partitions_to_txn import (
@@ -349,7 +349,7 @@ def test_the_requests_that_wait_are_bounded(site):
     cluster.disk.hang()
     send(stuck, slow)
     eventually(lambda: "has lasted" in cluster.get("/health/ready")[1], "a blocked directory")
-    waiting = [cluster.connect() for _ in range(MAX_WAITING_BYTES // len(value))]
+    waiting = [cluster.connect() for _ in range(MAX_BYTES // 2 // (len(value) + REQUEST_BYTES))]
     for connection in waiting:
         send(connection, slow, value)
     eventually(lambda: cluster.metric("requestswaitingforlogdirectory") == len(waiting), "the requests to wait")

@@ -15,6 +15,7 @@ from tests.support.coordinators import GROUP, INTERNAL, TRANSACTION
 from tests.support.offset_requests import ask_coordinator, commit_offset, fetch_offset
 from tests.support.polling import eventually
 from tests.support.raw_transactions import RawProducer
+from tests.support.releases import JAVA_RELEASE, PORTIONS_RELEASE, run_from, source_of
 from tests.support.zookeeper import zookeeper_client
 
 
@@ -73,8 +74,7 @@ def test_topics_that_are_deleted_while_the_coordinator_is_offline(make_cluster, 
     cluster.create_topic("recreated")
     coordinator.start()
     cluster.wait_ready()
-    # Kafka 3.9's format cannot tell the two topics named "recreated" apart.
-    expected = {"kept": 500, "recreated": -1 if features is KAFKA4 else 500, "deleted": -1, "delayed": -1}
+    expected = {"kept": 500, "recreated": -1, "deleted": -1, "delayed": -1}
     assert {name: fetch_offset(cluster, "g", name) for name in replicas} == expected
     for name in ("deleted", "delayed"):
         wait_deleted(cluster, name)
@@ -83,6 +83,20 @@ def test_topics_that_are_deleted_while_the_coordinator_is_offline(make_cluster, 
     coordinator.start()
     cluster.wait_ready()
     assert {name: fetch_offset(cluster, "g", name) for name in replicas} == expected
+
+
+@pytest.mark.parametrize("reader", ["kafka", JAVA_RELEASE, PORTIONS_RELEASE])
+def test_others_read_offsets_with_the_topic_id_in_a_header(make_cluster, tmp_path, reader):
+    cluster = make_cluster(["odradek"], settings=WITHOUT_KAFKA4)
+    (broker,), topic = cluster.brokers, cluster.create_topic()
+    commit_offset(cluster, "g", topic, 500)
+    assert broker.stop() == 0
+    if reader == "kafka":
+        broker.kind = "kafka"
+    else:
+        run_from(broker, source_of(reader, tmp_path / "source"))
+    cluster.start()
+    assert fetch_offset(cluster, "g", topic) == 500
 
 
 def test_a_coordinator_whose_session_had_expired_during_the_deletion(make_cluster):

@@ -226,7 +226,8 @@ import sys
 
 def test_nothing():
     ours = [name for name in sys.modules if name.split(".")[0] in ("odradek", "kazoo", "network")]
-    modules = "dev dev.unmocked pytest_plugin pytest_plugin.member_reports timer timer.clock".split()
+    modules = "dev dev.unmocked platform platform.compiled pytest_plugin pytest_plugin.member_reports".split()
+    modules += ["timer", "timer.clock"]
     assert sorted(ours) == ["odradek", *(f"odradek.{each}" for each in modules)]
 """
     assert "1 passed" in run_pytest(project, source)

@@ -9,12 +9,18 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnTopic
+from odradek.network.protocol.messages.alter_partition_reassignments import (
+    AlterPartitionReassignmentsRequest,
+    ReassignablePartition,
+    ReassignableTopic,
+)
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.end_txn import EndTxnRequest
 from odradek.network.socket_wrappers import ConnectionFailed
 from tests.support import wire
 from tests.support.cluster import CLOCK, WITHOUT_KAFKA4
 from tests.support.coordinators import TRANSACTION, coordinator_of
+from tests.support.polling import eventually
 from tests.support.raw_transactions import RawProducer
 from tests.support.replication import QUIET, wait_in_sync
 from tests.support.transactions import read_committed, states, values
@@ -123,3 +129,34 @@ def test_a_delayed_end_does_not_commit_half_of_the_next_transaction(make_cluster
         assert producer.describe().transaction_state == "Ongoing"
         assert producer.end(False, VERSION)[0] == ErrorCode.NONE
         producer.wait_for("CompleteAbort")
+
+
+def test_a_delayed_end_is_sent_back_after_its_coordinator_has_moved_away_and_back(make_cluster):
+    cluster = make_cluster(["odradek"] * 2, settings=SETTINGS | {"auto.leader.rebalance.enable": "false"})
+    cluster.create_topic("__transaction_state", [[0, 1]], min_isr=1, configs={"cleanup.policy": "compact"})
+    topic = cluster.create_topic()
+
+    def move_to(*replicas):
+        with cluster.client() as client:
+            moved = ReassignableTopic(
+                name="__transaction_state", partitions=[ReassignablePartition(replicas=[*replicas])]
+            )
+            client.call_controller(AlterPartitionReassignmentsRequest(topics=[moved]), max_version=0)
+            eventually(lambda: client.topic("__transaction_state", refresh=True).partitions[0].leader == replicas[0])
+        eventually(lambda: coordinator_of(cluster, "any", TRANSACTION) is cluster.brokers[replicas[0]])
+
+    with wire.connected(cluster.brokers[0]) as given_up, wire.connected(cluster.brokers[0]) as waiting:
+        for each in (given_up, waiting):
+            each.call(ApiVersionsRequest(), 0)
+        move_to(1)
+        with cluster.client() as client:
+            producer = committed(client, topic)
+            begin(producer, topic)
+        move_to(0)
+        with cluster.client() as producer.client:
+            producer.wait_for("Ongoing")
+            commit, abort = (EndTxnRequest(**producer.ids, committed=each) for each in (True, False))
+            assert given_up.call(commit, VERSION).error_code == ErrorCode.CONCURRENT_TRANSACTIONS
+            assert producer.describe().transaction_state == "Ongoing"
+            assert [waiting.call(abort, VERSION).error_code for _ in range(2)] == [ErrorCode.CONCURRENT_TRANSACTIONS, 0]
+            producer.wait_for("CompleteAbort")

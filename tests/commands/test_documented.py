@@ -18,28 +18,14 @@ ONE_ROUND = "--quick --warm-up 0 --spare 0"
 SHORT_FORMS = {
     "benchmarks.interference.aged": ["--scale 0.01"],
     "benchmarks.latency.catch_up": ["--megabytes 4 --rounds 1"],
-    "benchmarks.spark.cold_start": ["--quick --rounds 1"],
     "benchmarks.throughput.command_line": [ONE_ROUND],
     "benchmarks.failures.crash": ["--targets odradek --roles leader"],
     "benchmarks.footprint.fresh_clusters": ["--quick --group"],
-    "benchmarks.throughput.interpreters": [ONE_ROUND],
     "benchmarks.failures.lost_machine": ["--faults killed --clients librdkafka"],
     "benchmarks.latency.ordinary": ["--quick --sides odradek --clients librdkafka"],
     "benchmarks.failures.many_partitions": ["--partitions 300 --busy 6 --events stops"],
     "benchmarks.failures.planned": ["--rounds 1 --busy 0 --changes elections --clients aiokafka"],
-    "benchmarks.failures.restarted_consumer": ["--quick --targets odradek"],
-    "benchmarks.throughput.share_groups": [ONE_ROUND],
-    "benchmarks.spark.source": ["--quick --only ^short"],
-    "benchmarks.spark.zip_reread": [""],
-    "benchmarks.suite": [
-        "--quick",
-        "--quick --parts clients",
-        "--quick --parts LinkedIn",
-        "--quick --parts '5,000 partitions'",
-    ],
-    "benchmarks.throughput.tail_reads": ["--rounds 1"],
-    "benchmarks.components.timer": ["--quick --plot"],
-    "benchmarks.latency.waits": ["--quick --brokers 1 --only librdkafka"],
+    "benchmarks.spark.typed": ["--quick", "--quick --footprint --format odradek"],
     "tests.campaign": ["--minutes 0.1 --run-seconds 10"],  # test_production.py runs the other profile
     "tests.differential": ["--count 6"],
     "tests.fuzz": ["--frames 200 --files 20 --alone 20"],
@@ -75,8 +61,6 @@ SHORT_FORMS = {
     "tests.support.release_data": ["b436027"],
 }
 """Arguments by module. A benchmark that is not listed runs with `--quick`."""
-NEED_COMPOSE = {"benchmarks.footprint.idle_compose"}
-"""tests/docker runs these, on its cluster."""
 NEED_GO = ("tests.peers.franz_go", "tests.peers.kgo")
 
 
@@ -84,9 +68,7 @@ def documented():
     """The modules that pages run, and those behind `make bench` and `make generate`."""
     text = "\n".join(page.read_text(encoding="utf-8") for page in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
     named = re.findall(r"python -m ((?:tests|benchmarks)(?:\.[a-z_]+)+)", text)
-    listed = re.search(r"`python -m benchmarks\.NAME` runs (.*?)\.\n\n", text, re.DOTALL)[1]
-    named += ["benchmarks.suite", "tests.installation.interface", "tests.site.generated"]
-    return {*named, *(f"benchmarks.{name}" for name in re.findall(r"`([\w.]+)`", listed))}
+    return {*named, "benchmarks.suite", "tests.installation.interface", "tests.site.generated"}
 
 
 def test_every_documented_command_has_a_short_form():
@@ -107,11 +89,7 @@ def tree(tmp_path_factory):
 @pytest.mark.timeout(TIMEOUT_S + 120)
 @pytest.mark.parametrize(
     "command",
-    [
-        f"{module} {form}".strip()
-        for module in sorted(documented() - NEED_COMPOSE)
-        for form in SHORT_FORMS.get(module, ["--quick"])
-    ],
+    [f"{module} {form}".strip() for module in sorted(documented()) for form in SHORT_FORMS.get(module, ["--quick"])],
 )
 def test_the_command_succeeds(tree, tmp_path, command):
     if command.startswith(NEED_GO):

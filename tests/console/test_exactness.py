@@ -14,12 +14,12 @@ from playwright.sync_api import expect
 from odradek.dev.children.child import free_ports
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import BatchBuilder
-from odradek.log.records.varint import encode_varlong
 from odradek.network.protocol.messages import alter_client_quotas as quotas
 from tests.console.test_records import shown
 from tests.console.test_views import rows, stat
 from tests.support import wire
 from tests.support.cluster import running_cluster
+from tests.support.record_bytes import encode_varlong
 
 BIG = 1234567890123456789
 FAR = 2**53 + 1

@@ -1,7 +1,6 @@
 """Lists of any length: as many rows in the page as fit the window, wherever it has been scrolled to.
 
-The answers are made up here, as a cluster of 10,000 partitions takes longer to make than all of these tests;
-`python -m benchmarks.interference.console` measures a real one.
+The answers are made up here, as a cluster of 10,000 partitions takes longer to make than all of these tests.
 """
 
 from __future__ import annotations

@@ -220,7 +220,7 @@ class TestSchemas:
         assert values_of(cluster, topic) == [framed(schema_id, b"\2")]
 
     def test_the_registrys_topic_is_internal(self, visit):
-        expect(visit.open("/topics?q=_schemas").locator(".tbody .row")).to_contain_text("internal")
+        expect(visit.open("/topics?q=_schemas").locator(".tbody .row").first).to_contain_text("internal")
         page = visit.open("/topics/_schemas")
         expect(page.get_by_role("button", name=re.compile("Produce|Add partitions"))).to_have_count(0)
         for action in ("Delete topic", "Empty topic", "Delete records"):

@@ -13,11 +13,11 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from playwright.sync_api import expect
 
 from odradek.dev.children.child import free_ports
-from odradek.log.records.varint import encode_varlong
 from tests.console.content import HARM
 from tests.console.test_records import SCHEMA, shown
 from tests.console.visit import Visit
 from tests.support.cluster import Cluster, running_cluster
+from tests.support.record_bytes import encode_varlong
 from tests.support.registry import running_registry
 from tests.support.schema_registries import framed
 

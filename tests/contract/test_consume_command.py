@@ -259,6 +259,28 @@ class TestGroups:
         assert numbers(first + printed(cluster, minutes[0], "-g", group, "-e")) == list(range(60))
         assert printed(cluster, minutes[0], "-g", group, "-e") == []
 
+    @linux_only("the content of a pipe")
+    @pytest.mark.parametrize("count", [20, 50_000])
+    @pytest.mark.parametrize("reader", ["head -n 5", "sleep 2; head -n 5", "true"])
+    def test_what_the_reader_of_the_pipe_has_not_got_is_delivered_again(self, cluster, count, reader):
+        topic, group = cluster.create_topic(), wire.fresh_name("group")
+        write(cluster, topic, range(count))
+        with running(cluster, topic, "-g", group, "-e") as process:
+            head = subprocess.Popen(["sh", "-c", reader], stdin=process.stdout, stdout=subprocess.PIPE)
+            process.stdout.close()
+            got = head.communicate(timeout=60)[0].split()
+            assert (process.wait(60), process.stderr.read()) == (0, b"")
+        assert {*numbers(got), *numbers(printed(cluster, topic, "-g", group, "-e"))} == set(range(count))
+
+    @linux_only("the content of a pipe")
+    def test_what_a_late_reader_has_got_is_committed(self, cluster):
+        topic, group = cluster.create_topic(), wire.fresh_name("group")
+        write(cluster, topic, range(20))
+        with running(cluster, topic, "-g", group, "-e") as process:
+            late = subprocess.run(["sh", "-c", "sleep 3; cat"], stdin=process.stdout, capture_output=True, check=True)
+            assert (process.wait(60), process.stderr.read(), len(late.stdout.split())) == (0, b"", 20)
+        assert committed(cluster, group) == {0: 20}
+
     def test_a_new_group_keeps_its_place_at_the_end(self, cluster):
         topic, group = cluster.create_topic(), wire.fresh_name("group")
         write(cluster, topic, ["before"])

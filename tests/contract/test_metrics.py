@@ -48,6 +48,13 @@ TOPIC = "load"
 PAGE = ROOT / "docs" / "reference" / "metrics.md"
 BATCH = 10
 PRODUCED, FETCHED, COMMITTED = 7, 5, 3
+TOPIC_ID_BYTES = 21
+"""What an offset's record has more than Kafka's: a header of 20 bytes, and a second byte for its length."""
+WITH_OFFSET_RECORDS = (
+    ("kafka_log_log_size", frozenset({("topic", "__consumer_offsets"), ("partition", "1")})),
+    ("kafka_server_brokertopicmetrics_bytesin_total", frozenset({("topic", "__consumer_offsets")})),
+    ("kafka_server_brokertopicmetrics_bytesin_total", frozenset()),
+)
 
 # Equal on both kinds after the load, whatever the labels (but for those of a topic that differ by the coordinator).
 EXACT = (
@@ -315,6 +322,8 @@ def test_values_equal_the_reference_s(mbeans: list[MBean], page: str) -> None:
     theirs = {sample: float(value) for bean in mbeans for sample, value in bean.samples() if sample[0] in EXACT}
     wanted = {sample: value for sample, value in theirs.items() if is_of_load(sample)}
     assert {sample[0] for sample in wanted} == set(EXACT)
+    for sample in WITH_OFFSET_RECORDS:
+        wanted[sample] += COMMITTED * TOPIC_ID_BYTES
     differ = {sample: (value, ours.get(sample)) for sample, value in wanted.items() if ours.get(sample) != value}
     assert differ == {}
     deprecated = "kafka_network_requestmetrics_deprecatedrequests_total"

@@ -12,7 +12,6 @@ SUITE = {
     "cramjam": [_CODECS],
     "zstandard": [_CODECS, "tests/unit/log/records/compression/test_expansion.py"],
     "lz4": [_CODECS],
-    "backports.zstd": [_CODECS],
     "google-re2": ["tests/unit/broker/monitoring/telemetry/test_match.py"],
     "click": [_SMOKE],
     "rich": [_SMOKE],
@@ -49,5 +48,4 @@ SUITE = {
     "pandas": [_SMOKE],
     "pyarrow": [_COLUMNS, _SCHEMAS, _SMOKE],
     "numpy": [_COLUMNS],
-    "llvmlite": [_COLUMNS, _SMOKE],
 }

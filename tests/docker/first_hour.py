@@ -89,8 +89,8 @@ def test_the_page(clone):
     next(steps)
     brokers = AdminClient({"bootstrap.servers": "127.0.0.1:9092"}).list_topics(timeout=60).brokers.values()
     assert sorted((each.host, each.port) for each in brokers) == [("127.0.0.1", 9092 + n) for n in range(3)]
-    native = "docker compose exec broker-0 python -c 'import odradek.log.records.scan.walk'"
-    assert clone.shell(native) == ""
+    compiled = "from odradek.platform.compiled import is_compiled; assert is_compiled()"
+    assert clone.shell(f"docker compose exec broker-0 python -c '{compiled}'") == ""
     assert next(steps) == "Created topic greetings.\nhello\n"
     assert {"PartitionCount:", "hello", "hola", "readers"} <= set(next(steps).split())
     next(steps)

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import json
 import re
-import sys
 import sysconfig
+import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -81,10 +81,9 @@ def test_a_developers_project_includes_the_cluster(shop):
     [hint] = [line for line in shop.compose("logs").splitlines() if "loopback" in line]
     assert "broker-0:19092" in hint
 
-    benchmark = ("-m", "benchmarks.footprint.idle_compose", f"--project={shop.stack.project}", "--seconds=10", "--json")
+    # The health checks leave no lines in ZooKeeper's log.
     before = shop.compose("logs", "zookeeper")
-    shares = json.loads(shop.stack.engine.run(sys.executable, *benchmark).stdout)
-    assert all(shares[name] > 0 for name in (*SERVICES, "registry", "zookeeper", "total"))
+    time.sleep(10)
     assert shop.compose("logs", "zookeeper") == before
 
     # A frozen broker is reported, and so is its return.
@@ -144,8 +143,8 @@ def test_life_of_the_cluster(stack: Stack, spark_wheelhouse: Callable[[], None])
     assert sorted(shown.split()) == ["a", "b"]
 
     # The image: not root, nothing to be written but the volume and memory, and it says how it is.
-    native = "from odradek.log.records.scan.summary import IS_NATIVE; print(IS_NATIVE)"
-    assert stack.exec("broker-0", "python", "-c", native).strip() == "True"
+    compiled = "from odradek.platform.compiled import is_compiled; print(is_compiled())"
+    assert stack.exec("broker-0", "python", "-c", compiled).strip() == "True"
     assert stack.exec("broker-0", "id", "-u").strip() == "10001"
     write = "for place in / /opt /etc /tmp /var/lib/odradek/data; do echo > $place/tried && echo $place; done; true"
     assert stack.exec("broker-0", "sh", "-c", write).split() == ["/tmp", "/var/lib/odradek/data"]
@@ -209,6 +208,20 @@ def produce(config: dict[str, Any], topic: str) -> KafkaError | None:
     return delivery_error(Producer({**config, "message.timeout.ms": 30_000}), topic, b"three apples")
 
 
+READ_USERS = """
+import contextlib, logging
+from kazoo.client import KazooClient
+from kazoo.exceptions import KazooException
+logging.disable()
+client, found = KazooClient("zookeeper:2181"), "refused"
+client.start()
+with contextlib.suppress(KazooException):
+    found = client.get_children("/config/users")
+print(found)
+"""
+"""Asks the cluster's ZooKeeper without a login."""
+
+
 def test_a_secured_cluster(secured: Stack, tmp_path: Path) -> None:
     """Who is let in, from the host and from inside, and who may what."""
     alice, bob = (json.loads((tmp_path / "security" / f"{user}.json").read_text()) for user in ("alice", "bob"))
@@ -227,6 +240,7 @@ def test_a_secured_cluster(secured: Stack, tmp_path: Path) -> None:
     inside = ("odradek", "topics", "list", "-b", "broker-0:19092", "--command-config")
     assert "orders" in secured.exec("broker-1", *inside, "/security/bob.properties").split()
     assert secured.exec("broker-1", "stat", "-c", "%a", "/security/passwords.properties").strip() == "600"
+    assert secured.exec("broker-1", "python", "-c", READ_USERS).split() == ["refused"]
     registry = registry_of(secured, "https", authority=tmp_path / "security" / "ca.pem")
     assert registry.call("GET", "/subjects").status == 401
     for name, config, status in (("alice", alice, 200), ("bob", bob, 403)):

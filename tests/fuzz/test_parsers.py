@@ -13,7 +13,6 @@ import pytest
 
 from odradek.log.records.old_formats import encode_message
 from odradek.log.records.record import encode_record
-from odradek.log.records.varint import encode_varint, encode_varlong
 from tests import sized
 from tests.fuzz.parsers.harness import BOTH_REJECT, EQUAL, FAILED, Harness, Target
 from tests.fuzz.parsers.sandbox import ACCEPTED, CRASHED, MEMORY_BYTES, REJECTED, Sandbox
@@ -22,6 +21,7 @@ from tests.fuzz.parsers.stored import batch_of
 from tests.fuzz.parsers.targets import TARGETS
 from tests.support.avro_schemas import doubling, record
 from tests.support.paths import ROOT
+from tests.support.record_bytes import encode_varlong
 
 CASES = dict.fromkeys(TARGETS, sized.count(500)) | dict.fromkeys(STATE_TARGETS, sized.count(200))
 
@@ -66,7 +66,7 @@ def test_a_disagreement_fails_and_shows_its_input(harness, ours, theirs, data):
 
 
 def one_record(body):
-    return batch(encode_varint(len(body)) + body)
+    return batch(encode_varlong(len(body)) + body)
 
 
 def batch(payload, count=1, attributes=0):
@@ -89,11 +89,11 @@ REJECTIONS = {
     "header name length": ("spark-decode", one_record(b"\0\0\0\1\1\2" + HUGE + b"\1"), "cannot be parsed"),
     "header value length": ("spark-decode", one_record(b"\0\0\0\1\1\4\0" + HUGE + b"\0\1"), "cannot be parsed"),
     "negative count": ("spark-decode", batch(ABORT, -1), "record count"),
-    "truncated marker": ("spark-decode", batch(ABORT[:-1], 1, 0x30), "does not fit"),
+    "truncated marker": ("spark-decode", batch(ABORT[:-1], 1, 0x30), "declares 16 bytes, and 15 remain"),
     "negative count without records": ("batch-validation", batch(b"", -2), "negative"),
     "20 doubling records": ("avro", avro(doubling(20)), "more than 100000 items"),
     "60 doubling records": ("avro", avro(doubling(60)), "more than 100000 items"),
-    "repeated symbol": ("avro", avro(LONG_SYMBOLS, encode_varint(50_000) + bytes(50_001)), "characters"),
+    "repeated symbol": ("avro", avro(LONG_SYMBOLS, encode_varlong(50_000) + bytes(50_001)), "characters"),
     "long name": ("avro", avro(record("n" * 2000)), "characters"),
     "infinite size": ("avro", avro({"type": "fixed", "name": "f", "size": 1e999}), "schema"),
     "keys in keys": ("messagepack", b"\x81" * 40 + b"\xc0" * 41, "too deeply"),

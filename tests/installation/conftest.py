@@ -1,7 +1,17 @@
+import os
+
 import pytest
 
+from hatch_build import OBJECTS
 from tests.installation.environments import Environment, build, repository
 from tests.support.prerequisites import require
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _loops_are_compiled_once(tmp_path_factory):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv(OBJECTS, os.environ.get(OBJECTS) or str(tmp_path_factory.mktemp("objects")))
+        yield
 
 
 @pytest.fixture(scope="session")

@@ -5,7 +5,6 @@ import zipfile
 from tests.installation.environments import build
 from tests.support.fetched import extract
 from tests.support.house import FOLDERS
-from tests.support.native_walk import MODULE
 from tests.support.paths import ROOT
 
 
@@ -26,8 +25,8 @@ def test_every_file_of_the_packages_is_installed_below_odradek(wheel):
     assert "odradek/cli/main.py" in expected
     assert "odradek/broker/console/static/index.html" in expected
     found = {name for name in contents(wheel) if name.count("/") > 1 and name.startswith("odradek/")}
-    # The C module depends on a compiler; test_c_module.py covers it.
-    assert found - {MODULE} == expected - {MODULE}
+    # What is compiled depends on a compiler; test_compiled.py covers it.
+    assert {name for name in found ^ expected if not name.endswith((".so", "/loops.txt"))} == set()
     assert "odradek/py.typed" in contents(wheel)
 
 

@@ -28,9 +28,8 @@ def run(directory, *arguments):
     return done.returncode, done.stdout, done.stderr
 
 
-@pytest.mark.parametrize("module", ["odradek", "broker"])
-def test_commands(tmp_path, module):
-    program = f"import runpy\n{windows(6)}sys.argv[1:] = ['dev']; runpy.run_module('{module}', run_name='__main__')"
+def test_commands(tmp_path):
+    program = f"import runpy\n{windows(6)}sys.argv[1:] = ['dev']; runpy.run_module('odradek', run_name='__main__')"
     assert run(tmp_path, "-c", program) == (1, "", f"odradek: {MESSAGE}\n")
 
 

@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tomllib
 
+from hatch_build import CYTHON
 from tests.reference.kafka import cache_folder
 from tests.support.paths import ROOT
 
@@ -91,7 +92,8 @@ def wheels():
     needed = (
         project["build-system"]["requires"] + project["project"]["dependencies"] + extras["regex"] + extras["spark"]
     )
-    needed.append("zlib-ng")  # for the release that `test_upgrading.py` installs first
+    needed.append(CYTHON)
+    needed += ["zlib-ng", "backports.zstd"]  # for the release that `test_upgrading.py` installs first
 
     def build(folder):
         pip = [sys.executable, "-m", "pip", "--python", shutil.which("python3.11", path=os.defpath) or "python3.11"]

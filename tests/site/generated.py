@@ -26,41 +26,7 @@ from tests.site import headline, page_index, plain_pictures, public_names, state
 from tests.support.paths import ROOT
 
 _WITHOUT_EFFECT = "No effect"
-_HEAD = re.compile(r"(?P<name>\w+) \(key (?P<key>\d+), versions? (?P<versions>[\d-]+)\)[:.]? ?(?P<text>.*)", re.DOTALL)
-# Descriptions for the manual, where the first line of the handler needs its code to be understood.
-_PURPOSES = {
-    "ListOffsets": "Look up offsets by timestamp, or a partition's earliest and latest offset",
-    "LeaderAndIsr": "The controller assigns leader and follower roles to a broker",
-    "StopReplica": "The controller stops or deletes a broker's replicas",
-    "UpdateMetadata": "The controller sends cluster metadata to a broker",
-    "JoinGroup": "Join a group, or rejoin it in a rebalance",
-    "Heartbeat": "Keep a member's session alive and learn of rebalances",
-    "SyncGroup": "Distribute the group leader's assignment to the members",
-    "SaslHandshake": "Select a SASL mechanism",
-    "ApiVersions": "List the supported APIs and versions",
-    "CreateTopics": "Create topics (controller only)",
-    "DeleteTopics": "Delete topics (controller only)",
-    "DeleteRecords": "Advance the log start offset; -1 means the high watermark",
-    "AddPartitionsToTxn": "Add partitions to a transaction",
-    "CreateAcls": "Create ACLs",
-    "DeleteAcls": "Delete the ACLs that match filters",
-    "AlterConfigs": "Replace all config overrides of a resource",
-    "DescribeLogDirs": "Replicas and sizes of a broker's log directories",
-    "CreatePartitions": "Add partitions to topics (controller only)",
-    "CreateDelegationToken": "Create a delegation token",
-    "RenewDelegationToken": "Extend a token's lifetime",
-    "ExpireDelegationToken": "Expire a token now or at a given time",
-    "DeleteGroups": "Delete empty groups and their offsets",
-    "AlterPartitionReassignments": "Start or cancel reassignments",
-    "ListPartitionReassignments": "List the reassignments in progress",
-    "OffsetDelete": "Delete a group's offsets for topics that it no longer consumes",
-    "DescribeClientQuotas": "Quotas of users, client ids and IP addresses",
-    "DescribeProducers": "A partition's active producers, from any replica",
-    "DescribeTransactions": "State of the given transactional ids",
-    "ListTransactions": "The transactional ids that this broker coordinates",
-    "GetTelemetrySubscriptions": "The metrics that a client should push, and how often",
-    "PushTelemetry": "Push client metrics, which appear on `/metrics`",
-}
+_HEAD = re.compile(r"(?P<name>\w+) \(key (?P<key>\d+), versions? (?P<versions>[\d-]+)\)")
 
 
 def apis_page() -> str:
@@ -72,10 +38,9 @@ def apis_page() -> str:
         head = _HEAD.match(doc.partition("\n\n")[0])
         if head is None:
             continue
-        text = _PURPOSES.get(head["name"]) or " ".join(head["text"].split()).rstrip(".") or "-"
         first = HANDLERS[int(head["key"])].kafka4_from
         newer = "" if first is None else f"{first}+"
-        row = f"| {head['key']} | {head['name']} | {head['versions']} | {newer} | {text[0].upper() + text[1:]} |"
+        row = f"| {head['key']} | {head['name']} | {head['versions']} | {newer} |"
         rows.append((int(head["key"]), row))
     lines = "\n".join(row for _, row in sorted(rows))
     return f"""# Kafka APIs
@@ -86,10 +51,10 @@ A broker supports the APIs of Apache Kafka 3.9.1 in ZooKeeper mode, and those of
 [`kafka4` feature](../kafka/kafka-4.md). Otherwise, the APIs of share groups and the consumer protocol are advertised
 but return UNSUPPORTED_VERSION. APIs 71 and 72 are advertised only with
 [client metrics](../monitoring/client-telemetry.md). Each API has a module such as `broker/api/list_offsets.py`, whose
-docstring describes its versions.
+docstring describes its purpose and its versions.
 
-| Key | API | Versions | Need `kafka4` | Purpose |
-|---|---|---|---|---|
+| Key | API | Versions | Need `kafka4` |
+|---|---|---|---|
 {lines}
 """
 

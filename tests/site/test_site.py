@@ -23,7 +23,7 @@ DOCS = ROOT / "docs"
 PAGES = sorted([*DOCS.rglob("*.md"), *ROOT.glob("*.md")])
 FOLDERS = [*PACKAGES, "benchmarks", "docker", "docs", "examples", "tests", ".ci", ".github"]
 NOT_IN_THE_REPOSITORY = {
-    "docker/security",  # written by `make cluster-secure`
+    *("docker/security", "docker/security/metrics.password"),  # written by `make cluster-secure`
     "docker/server.properties",  # saved by the user of the Compose cluster
     *("greeter/greet.py", "greeter/show.py"),  # saved by the reader of the Compose tutorial
     "odradek/start",  # a key in Spark checkpoints

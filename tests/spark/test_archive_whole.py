@@ -76,8 +76,9 @@ def test_settings_and_groups_of_a_deleted_topic(spark, cluster, tmp_path):
     invoke(archive, cluster, tmp_path, "--topics", topic, "--option", "failOnDataLoss=false")
 
     assert "the largest record needs 2000100" in invoke(restore, cluster, tmp_path, "--to", existing, exit_code=1)[1]
+    fill(cluster, existing, 1, 1)
     said = invoke(restore, cluster, tmp_path, "--to", existing, "--where", "offset < 9")[1]
-    assert f"warning: topic {existing} exists, so it gets neither the archived settings nor the groups" in said
+    assert f"warning: topic {existing} has had records, so it gets neither the archived settings nor the groups" in said
     invoke(restore, cluster, tmp_path, "--to", f"{topic}-alone", "--records-only")
     assert topic_config(cluster, existing, "message.timestamp.type") == "CreateTime"
     assert topic_config(cluster, f"{topic}-alone", "retention.ms") == "-1"
@@ -95,6 +96,21 @@ def test_settings_and_groups_of_a_deleted_topic(spark, cluster, tmp_path):
     assert "left out retention.bytes=2000000, because it would delete restored records" in done.stderr
     found = [topic_config(cluster, topic, name) for name in (*settings, "retention.ms")]
     assert found == ["3000000", "LogAppendTime", "-1", "86400000"]
+
+
+def test_an_empty_topic_keeps_its_settings_and_gets_the_groups(spark, cluster, tmp_path):
+    """So it is after ZooKeeper has been restored beside empty disks."""
+    topic = make_topic(cluster, 1, **{"max.message.bytes": "3000000"})
+    fill(cluster, topic, 5, 1)
+    commit(cluster, f"{topic}-group", topic, {0: 3})
+    invoke(archive, cluster, tmp_path, "--topics", topic)
+    cluster.delete_topic(topic)
+    make_topic(cluster, 1, name=topic, **{"max.message.bytes": "2000000"})
+    result, said = invoke(restore, cluster, tmp_path)
+    assert result == {"records": 5, "mismatches": []}
+    assert committed(cluster, f"{topic}-group") == {(topic, 0): 3}
+    assert topic_config(cluster, topic, "max.message.bytes") == "2000000"
+    assert f"topic {topic} exists, and keeps its own settings" in said
 
 
 def test_a_repeated_restore_doubles_nothing(spark, cluster, tmp_path):

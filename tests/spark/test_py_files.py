@@ -5,20 +5,25 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
+from importlib import metadata
 from pathlib import Path
 from typing import Any
 
 import pytest
 from click.testing import CliRunner
+from packaging.requirements import Requirement
 
 from odradek.cli.spark import command as spark_command
 from odradek.spark_jobs.workers.package import build_zip
-from tests.spark.standalone import standalone
+from tests.spark.standalone import bare_python, standalone
 from tests.spark.topics import fill, make_topic
 from tests.support.cluster import ROOT, Cluster
+from tests.support.loops import require_library
+from tests.unit.spark_jobs.workers.test_package import of_another_platform, with_library
 
 # Files of the user's lie beside the job. One more comes to be on the executors only, in a folder that stands on their
 # path before the zip.
@@ -161,18 +166,38 @@ print("RESULT " + json.dumps({"copied": sorted(int(row.value) for row in copied)
 """
 
 
+def undocumented_entries() -> tuple[str, ...]:
+    """What is installed here, but is neither a library that the manual asks for nor a dependency of one."""
+    listed = re.search(r"^- `pyarrow`.*?\n-", (ROOT / "docs/spark/cluster.md").read_text(), re.DOTALL | re.MULTILINE)
+    wanted, kept = re.findall(r"`(.+?)`", listed[0]), set()
+    for name in wanted:
+        for each in metadata.distributions(name=name):
+            kept |= {file.parts[0] for file in each.files}
+            needs = map(Requirement, each.requires or ())
+            wanted += {need.name for need in needs if not need.marker or need.marker.evaluate()} - set(wanted)
+    return tuple({each.name for each in Path(pytest.__file__).parents[1].iterdir()} - kept)
+
+
 @pytest.mark.timeout(600)  # starts a cluster of Spark's
-def test_a_stream_needs_only_py_files(cluster: Cluster, tmp_path: Path) -> None:
-    """The zip is on no PYTHONPATH, and not in the driver's working directory."""
+@pytest.mark.parametrize("is_foreign", [False, True], ids=["same platform", "other platform"])
+def test_a_stream_needs_only_py_files(cluster: Cluster, tmp_path: Path, is_foreign: bool) -> None:
+    """The zip is on no PYTHONPATH, and not in the driver's working directory. Each task has a new worker."""
+    require_library()
     topic, target = make_topic(cluster, 1), make_topic(cluster, 1)
     fill(cluster, topic, 30, partitions=1)
     build_zip(archive := tmp_path / "elsewhere" / "odradek-spark.zip")
+    if is_foreign:
+        archive = with_library(archive, archive.with_name("foreign.zip"), of_another_platform)
     job = tmp_path / "job" / "job.py"
     job.parent.mkdir()
     job.write_text(STREAM)
+    python = bare_python(tmp_path, without=undocumented_entries())
+    options = ("--py-files", str(archive), "--conf", "spark.python.worker.reuse=false")
     with standalone(tmp_path / "cluster", workers=1) as spark:
-        output = spark.submit(job, cluster.bootstrap, topic, target, options=("--py-files", str(archive)))
+        output = spark.submit(job, cluster.bootstrap, topic, target, options=options, PYSPARK_PYTHON=str(python))
+        [executor] = spark.executors()
     assert result_of(output) == {"copied": list(range(30))}
+    assert (executor / "stderr").read_text().count("run uncompiled") == is_foreign
 
 
 LOCAL = """

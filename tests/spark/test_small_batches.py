@@ -17,7 +17,6 @@ PACKED = {"odradek.records.per.task": "200"}
 NEW_WORKER = """
 import sys
 from pyspark import TaskContext
-from odradek.spark_jobs.records.loops import compiled
 from odradek.spark_jobs.options.read import ReadOptions
 from odradek.spark_jobs.connector.offsets.planning import Range
 from odradek.spark_jobs.connector.reading.tasks import RangePartition, read_range
@@ -28,16 +27,15 @@ def read(partition, end):
     task = RangePartition(Range(sys.argv[2], partition, 0, end), None)
     return list(read_range(ReadOptions.parse(given, streaming=True), task))
 small = read(0, 50)
-assert not compiled._engines and "pandas" not in sys.modules
 read(1, 10000)
-assert compiled._engines
+assert "pandas" not in sys.modules
 import gc, pandas
 assert small and read(0, 50) == small
 assert not any(each is vars(pandas) for each in gc.get_objects())
 """
 
 
-def test_a_new_worker_compiles_only_for_a_large_batch(cluster):
+def test_a_new_worker_reads_without_pandas_and_freezes_its_imports(cluster):
     topic = make_topic(cluster, 2)
     fill(cluster, topic, 100, 2)
     producer = Producer({"bootstrap.servers": cluster.bootstrap})

@@ -6,7 +6,17 @@ from typing import Any
 from odradek.log.partition.leader_appends import LogAppendInfo, Run, is_flush_due, write_run
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.entry import VerificationGuard
-from odradek.log.records.append_types import AppendOrigin
+from odradek.log.records.append_types import AppendOrigin, refused
+from odradek.log.records.budget import Budget
+from odradek.log.records.checked import CheckedBatch
+from odradek.log.records.validation.batch_checks import check_batch
+
+
+def checked(log: PartitionLog, records: Any, origin: AppendOrigin = AppendOrigin.CLIENT) -> CheckedBatch:
+    try:
+        return check_batch(records, origin, log.config, Budget(log.env.clock.wall_ms(), log.env.clock.monotonic_ns))
+    except Exception as error:
+        return refused(records, error)
 
 
 def append_run(
@@ -20,7 +30,7 @@ def append_run(
     """Append batches together. The senders of the returned run are their indexes, and errors are not raised."""
     run = Run(origin, lambda _: False)
     run.guards, run.transaction_versions = dict(enumerate(guards)), dict(enumerate(transaction_versions))
-    run.add(enumerate(batches), log)
+    run.batches = {number: checked(log, records, origin) for number, records in enumerate(batches)}
     write_run(log, run, run.batches, leader_epoch)
     if is_flush_due(log):
         log.flush()
@@ -43,7 +53,7 @@ def append_as_leader(
 def append_to_partition(partition, records, origin=AppendOrigin.CLIENT, acks=1):
     """Append one batch, or raise its error. Returns whether the high watermark moved."""
     run = Run(origin, lambda _: acks == -1)
-    run.add([(0, records)], partition._led_log())
+    run.batches[0] = checked(partition._led_log(), records, origin)
     moved = partition.append_run(run)
     run.info(0)
     return moved

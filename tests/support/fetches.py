@@ -3,7 +3,7 @@
 from collections import Counter
 
 from odradek.broker.replication.metrics import ReaderWidths
-from odradek.broker.replication.waiting.reader import Reader, Subscription
+from odradek.broker.requests.fetch.subscriptions import Reader, Subscription
 
 
 class _OneFetch(Reader):

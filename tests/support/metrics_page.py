@@ -21,7 +21,10 @@ REASONS: tuple[tuple[str, str], ...] = (
     (r"kafka_server_socket_server_metrics_.*", "specific to Kafka's network selector"),
     (r"kafka_server_kafka_metrics_count_count", "there is one registry; see `yammer-metrics-count`"),
     (r"kafka_server_app_info_(commit_?id|starttimems)", "not numeric, or the same as `start-time-ms`"),
-    (r"kafka_server_sessionexpirelistener_sessionstate", "not numeric; see the `ZooKeeper` check of `/health/ready`"),
+    (
+        r"kafka_server_sessionexpirelistener_sessionstate",
+        "the state is not numeric; see the ZooKeeper check of `/health/ready`",
+    ),
     (r"kafka_server_delayedoperationpurgatory_.*", "there are no purgatories for ACLs or remote logs"),
 )
 
@@ -36,7 +39,7 @@ def metrics_page(mbeans: Iterable[MBean], page: str) -> str:
     shown = set(re.findall(r"^([a-z_0-9]+)[ {]", page, re.MULTILINE))
     rows: dict[str, dict[str, None]] = {}
     for bean in mbeans:
-        cells = rows.setdefault(bean.pattern, {})
+        cells = rows.setdefault(re.sub(",name=[^,]*", "", bean.pattern), {})
         for (name, _), _ in bean.samples():
             cells[f"`{name}`" if name in shown else f"none: {reason_for_none(name)}"] = None
     table = "".join(f"| `{pattern}` | {', '.join(sorted(rows[pattern]))} |\n" for pattern in sorted(rows))
@@ -65,7 +68,8 @@ The series that a broker [serves at `/metrics`](../monitoring/metrics.md): Kafka
 [share groups](#share-groups), and [more](#further-series). Histograms are summaries with a `_sum`
 and the quantiles 0.5, 0.75, 0.95, 0.98, 0.99 and 0.999.
 
-The table maps the MBeans that Apache Kafka 3.9.1 registers in ZooKeeper mode under a small load to Odradek's series.
+The table maps the MBeans that Apache Kafka 3.9.1 registers in ZooKeeper mode under a small load to Odradek's series,
+whose names follow from the MBean's `name` by [the exporter's rules](#exporter-rules).
 `tests/contract/test_metrics.py` generates it from both brokers.
 
 | MBean | Series |

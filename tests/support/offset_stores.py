@@ -14,13 +14,16 @@ class Registry:
     """A `TopicRegistry` that reads `topics`, and does not respond while `is_down`."""
 
     def __init__(self, topics):
-        self.topics, self.is_down = topics, False
+        self.topics, self.is_down, self.restored = topics, False, 0
 
     def find(self, names, partition, leader_epoch):
         ids, counts = self.topics.topic_ids, self.topics.topics
         return (
             None if self.is_down else {name: RegisteredTopic(ids[name], counts[name]) for name in names if name in ids}
         )
+
+    def restored_at(self, partition, leader_epoch):
+        return self.restored
 
     def shutdown(self):
         pass

@@ -1,13 +1,22 @@
-"""Seeded record bytes for the record walks: valid ones in every legal encoding, and damaged ones."""
+"""Seeded record bytes in every legal encoding, damaged ones, and an independent reader to judge them."""
+
+from io import BytesIO
 
 from odradek.log.errors import InvalidRecordError, LogError
 from odradek.log.records.batch import ATTRIBUTES_OFFSET, HEADER
 from odradek.log.records.budget import Budget
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.compression.codecs import compress
+from odradek.log.records.core import Writer
 
 _EDGES = [0, 1, -1, 63, 64, -65, 8191, 8192, 2**31 - 1, -(2**31)]
 _LONG_EDGES = [*_EDGES, 2**31, 2**34, 2**63 - 1, -(2**63)]
+
+
+def encode_varlong(value):
+    writer = Writer()
+    writer.put_number(value)
+    return writer.take()
 
 
 def _varint(rng, odd, value, bits=32):
@@ -67,10 +76,58 @@ def damaged(rng, records):
     return bytes(data), count
 
 
-def verdict(summarize, *arguments):
-    """The summary, or None if the records are refused."""
+def _exactly(stream, size):
+    content = stream.read(max(size, 0))
+    if len(content) != size:
+        raise InvalidRecordError("cut off")
+    return content
+
+
+def _read_number(stream, bits=32):
+    groups = [_exactly(stream, 1)[0]]
+    while groups[-1] > 127:
+        groups += _exactly(stream, 1)
+    if 7 * (len(groups) - 1) > bits:
+        raise InvalidRecordError("too long")
+    half, is_negative = divmod(sum(group % 128 * 128**place for place, group in enumerate(groups)) % 2**bits, 2)
+    return -half - 1 if is_negative else half
+
+
+def _read_field(stream):
+    size = _read_number(stream)
+    return None if size < 0 else _exactly(stream, size)
+
+
+def read_independently(data, count):
+    """(timestamp delta, offset delta, key, value, headers) of each record, with none of the product's code."""
+    stream, found = BytesIO(data), []
+    for _ in range(count):
+        body = BytesIO(_exactly(stream, _read_number(stream)))
+        _exactly(body, 1)
+        fields = _read_number(body, 64), _read_number(body), _read_field(body), _read_field(body)
+        header_count = _read_number(body)
+        headers = [(_read_field(body), _read_field(body)) for _ in range(header_count)]
+        if header_count < 0 or body.read() or any(name is None for name, _ in headers):
+            raise InvalidRecordError("malformed")
+        found.append((*fields, tuple((name.decode(errors="replace"), content) for name, content in headers)))
+    if count < 0 or stream.read():
+        raise InvalidRecordError("miscounted")
+    return found
+
+
+def read_with(core, data, count, start, end):
+    """The same by one form of `log/records/core.py`."""
+    reader, found = core.Reader(data), []
+    reader.begin(start, end, count)
+    while reader.next():
+        found.append((reader.timestamp_delta, reader.offset_delta, reader.key(), reader.value(), reader.headers()))
+    return found
+
+
+def verdict(read, *arguments):
+    """The records, or None if they are refused."""
     try:
-        return summarize(*arguments)
+        return read(*arguments)
     except InvalidRecordError:
         return None
 
@@ -101,8 +158,11 @@ def drawn_batch(rng, now_ms):
 def scanned(scan, records, max_size, stop):
     """What a scan has found, or the type of its error."""
     try:
-        data, *found = scan(records, max_size, stop, Budget(0, batch_bytes=1 << 20, decompression_limit=1 << 20))
+        found = scan(records, max_size, stop, Budget(0, batch_bytes=1 << 20, decompression_limit=1 << 20))
     except LogError as error:
         return type(error)
-    assert data is records
-    return found
+    assert found.data is records
+    return [
+        *(found.traits, found.last_offset_delta, found.max_timestamp, found.producer_id, found.producer_epoch),
+        *(found.base_sequence, found.memory_bytes, found.min_timestamp, found.detail),
+    ]

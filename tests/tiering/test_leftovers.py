@@ -1,15 +1,14 @@
-"""A replica that is reassigned while its broker is down stays on that broker's disk, as in Kafka 3.9."""
+"""A replica that is reassigned while its broker is down leaves that broker's disk when it returns."""
 
 import pytest
 
-from tests.campaign.tiered.leftovers import remove_leftovers
 from tests.support.polling import eventually
 from tests.support.replication import read_back, wait_in_sync
-from tests.support.tiering import TIERED_TOPIC, folder_settings, local_start, wait_tiered, write
+from tests.support.tiering import TIERED_TOPIC, folder_settings, wait_tiered, write
 
 
 @pytest.mark.parametrize("config", [TIERED_TOPIC, {}], ids=["tiered", "local"])
-def test_two_reassignments_remove_a_leftover_replica_and_no_record(make_cluster, tmp_path, config):
+def test_a_returning_broker_deletes_its_leftover_replica_and_no_other(make_cluster, tmp_path, config):
     cluster = make_cluster(["odradek"] * 2, settings=folder_settings(tmp_path / "store"))
     leader, away = cluster.brokers
     for topic in ("moved", "kept"):
@@ -23,9 +22,7 @@ def test_two_reassignments_remove_a_leftover_replica_and_no_record(make_cluster,
     away.start()
     cluster.wait_ready()
     wait_in_sync(cluster, "kept")
-    assert 0 <= local_start(away, "moved") < 40
 
-    assert [remove_leftovers(cluster, topic) for topic in ("moved", "kept")] == [1, 0]
-
-    eventually(lambda: not any(away.data.glob("moved-*")), "the deletion of the leftover")
+    eventually(lambda: not any(away.data.glob("moved-*")), "the deletion of the leftover", 40)
+    assert (away.data / "kept-0").exists()
     assert read_back(cluster, "moved", 1) == {0: values}

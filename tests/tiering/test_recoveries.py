@@ -237,7 +237,9 @@ def test_a_restored_retention_spares_a_log_that_has_all_its_records(site):
     it.create({"segment.bytes": "16384", "retention.ms": "1"})
     backup = it.znodes()
     it.configure(remote_storage_enable="true", retention_ms="-1")
-    data = eventually(it.fill(is_tiered=False).data)
+    it.fill(is_tiered=False)
+    eventually(lambda: b'["000' in it.manifest.read_bytes(), "a committed upload", ignoring=(ValueError,))
+    data = it.data()
     it.first.stop()
     it.restore(backup)
     it.restart()
@@ -321,7 +323,7 @@ def test_all_disks_are_lost_and_the_backup_of_zookeeper_is_three_elections_old(s
     it.cluster.elect(TOPIC, 0)  # either of the empty replicas may have been elected
     eventually(lambda: wire.list_offset(it.first, TOPIC, -1).offset == len(it.values), it.first.log_tail)
     assert it.fill().stored() == it.values
-    eventually(lambda: it.health().code == 0, lambda: it.health().out)
+    it.follow_advice("accept", "--force")
 
 
 @pytest.mark.parametrize("fills", [0, 1, 3], ids=["it only starts", "it takes writes", "it passes the original"])
@@ -355,7 +357,8 @@ def test_a_rehearsal_starts_an_old_copy_of_the_cluster_on_the_same_store(site, z
         assert it.fill(is_tiered=not fills).stored() == it.values
     assert it.keeps(data)
     if fills:
-        it.follow_advice("displace", "--force")
+        assert it.remote(*it.advice("displace"), "--force").code == 0
+        it.follow_advice("accept", "--force")
         assert it.fill().stored() == it.values
         assert any("/displaced-" in key for key in it.data())
 

@@ -15,7 +15,18 @@ import pytest
 from odradek.broker.api import import_handlers
 from odradek.broker.requests.registry import HANDLERS
 from odradek.network.protocol.api import API
-from tests.support.house import ROOT, Module, calls, circles, entries, long_functions, parse, private_imports, product
+from tests.support.house import (
+    FOLDERS,
+    ROOT,
+    Module,
+    calls,
+    circles,
+    entries,
+    long_functions,
+    parse,
+    private_imports,
+    product,
+)
 
 _BASE = ("timer", "odradek.platform")
 _LIBRARIES = (*_BASE, "network", "log", "odradek.client", "odradek.schemas")
@@ -104,10 +115,6 @@ CLOCK = {"broker/console/records/budget.py": 1, "timer/clock.py": 4}
 USES = {"clock": CLOCK, "thread": THREADS, "chance": CHANCE, "source of chance": SOURCES}
 
 LINES = 70
-LONG = {
-    "log.records.scan.python_walk._walk": "the fields of a record unrolled: a call for each would double its time",
-    "spark_jobs.records.decode_loop.walk_records": "the same loop for the compiler of loops, which LLVM makes one of",
-}
 
 
 def layer(name: str) -> str:
@@ -173,6 +180,11 @@ class TestProduct:
     def test_every_path_is_public_and_names_a_job(self) -> None:
         assert badly_named(product()) == set()
 
+    def test_the_product_has_no_source_in_c(self) -> None:
+        """A hot loop is Python, with its types in a `.pxd` file."""
+        files = (path for name in (*FOLDERS, "odradek") for path in (ROOT / name).rglob("*"))
+        assert [path for path in files if path.suffix in (".c", ".h", ".pyx")] == []
+
     def test_every_folder_says_its_job(self) -> None:
         assert undescribed(product()) == set()
 
@@ -200,7 +212,7 @@ class TestProduct:
         found: dict[str, int] = {}
         for module in product().values():
             found |= long_functions(module, LINES)
-        assert set(found) == set(LONG), found
+        assert not found
 
 
 def described_versions(docstring: str) -> list[int]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Collection, Mapping
 from functools import partial
+from itertools import pairwise
 from typing import Final
 
 from odradek.broker.assembly.bounded_reads import BoundedReads
@@ -16,10 +17,12 @@ from odradek.broker.coordinators.groups.offsets.topic_ids import RegisteredTopic
 from odradek.broker.coordinators.groups.share.services import ShareServices
 from odradek.broker.coordinators.internal_topic import InternalTopic
 from odradek.broker.requests.context import BrokerContext
+from odradek.controller.elections.eligibility import is_restore_between
 from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.controller.zk.session import ZkError
 from odradek.controller.zk.znodes.payloads import PayloadError
 from odradek.controller.zk.znodes.topics import TopicZnodes
+from odradek.log.management.manager import LogManager
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.clock import Clock
@@ -61,6 +64,7 @@ def make_group_coordinator(broker: BrokerContext, share_services: ShareServices 
         share_services=share_services,
         topic_registry=ZooKeeperTopics(
             broker.zk,
+            broker.replica_manager.log_manager,
             ThreadExecutor("group-topics", workers=broker.workers),
             broker.clock,
             deletes_topics=broker.config.get_bool("delete.topic.enable"),
@@ -76,8 +80,11 @@ def make_group_coordinator(broker: BrokerContext, share_services: ShareServices 
 class ZooKeeperTopics:
     """A `TopicRegistry` that waits for ZooKeeper only briefly; `executor` does the reading."""
 
-    def __init__(self, zk: TopicZnodes, executor: Executor, clock: Clock, *, deletes_topics: bool) -> None:
+    def __init__(
+        self, zk: TopicZnodes, logs: LogManager, executor: Executor, clock: Clock, *, deletes_topics: bool
+    ) -> None:
         self._zk = zk
+        self._logs = logs
         self._reads = BoundedReads(executor, clock, WAIT_MS)
         self._deletes_topics = deletes_topics
 
@@ -95,6 +102,13 @@ class ZooKeeperTopics:
                 "ZooKeeper did not confirm the topics of the offsets in %s-%d; all are kept", OFFSETS_TOPIC, partition
             )
         return found
+
+    def restored_at(self, partition: int, leader_epoch: int) -> int:
+        """A restore leaves a gap in the leader epochs of every log."""
+        if (log := self._logs.get_log(TopicPartition(OFFSETS_TOPIC, partition))) is None:
+            return 0
+        epochs = pairwise([*log.leader_epoch_cache.entries, (leader_epoch, log.log_end_offset)])
+        return max((start for (before, _), (epoch, start) in epochs if is_restore_between(before, epoch)), default=0)
 
     def shutdown(self) -> None:
         self._reads.shutdown()

@@ -26,8 +26,9 @@ LOSSES = {
     TRANSACTION_TOPIC: "The state of every transaction is lost, and open ones block their partitions.",
     SHARE_TOPIC: "Every share group loses its delivery state.",
     "_schemas": "The schema registry loses every schema, and records that were written with one cannot be decoded.",
+    "_schemas-highest-ids": "If _schemas is lost too, the schema registry assigns its ids to other schemas.",
 }
-"""What goes with the records of each. Brokers do not report the registry's topic as internal."""
+"""What goes with the records of each. Brokers do not report the registry's topics as internal."""
 
 
 def topics(client: ClusterClient, _question: Question) -> Any:

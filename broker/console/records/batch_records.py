@@ -11,11 +11,11 @@ from typing import NamedTuple
 from odradek.broker.console.records.budget import HELD_BYTES, MIB, RECORD_BYTES, RECORD_HEADERS, give_way
 from odradek.log.errors import InvalidRecordError, RecordTooLargeError
 from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, LOG_APPEND_TIME, LOG_OVERHEAD, Buffer, RecordBatch
-from odradek.log.records.compression.codecs import DECOMPRESSION_LIMIT, Codec, codec_for
-from odradek.log.records.compression.readers import READERS, XERIAL_MAGIC, OverLimit, read_gzip
+from odradek.log.records.compression.codecs import DECOMPRESSION_LIMIT, Codec, codec_for, pieces_of
+from odradek.log.records.compression.readers import XERIAL_MAGIC, OverLimit, read_gzip
+from odradek.log.records.core import Reader, Writer
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import Record, iter_records
-from odradek.log.records.varint import decode_varint, decode_varlong, encode_varint
 
 PIECE_BYTES = 16 * 1024
 PIECE_RECORDS = 64
@@ -23,7 +23,7 @@ LEGACY_BYTES = RECORD_BYTES
 """The limit for a compressed message of the old formats, which can only be expanded whole."""
 UNSTREAMED_BYTES = 32 * MIB
 """The limit for a batch whose decompressor keeps all of its output."""
-_READERS = READERS | {Codec.GZIP: partial(read_gzip, slice_bytes=1024)}
+_READERS = {codec: partial(pieces_of, codec) for codec in Codec} | {Codec.GZIP: partial(read_gzip, slice_bytes=1024)}
 """A slice of gzip can expand a thousandfold."""
 _VARINT_BYTES = 5
 _RECORD_OBJECT_BYTES = 256
@@ -147,9 +147,8 @@ def _batch_pieces(batch: RecordBatch) -> Iterator[_Piece]:
     stream, total = _Stream(batch), 0
     while window := stream.peek(PIECE_BYTES):
         give_way()
-        count, last, size = _whole_records(window)
+        count, size, time_delta, offset_delta = _whole_records(window)
         total += count
-        time_delta, offset_delta, _ = _head(window, last)
         offset = batch.base_offset + offset_delta
         data = bytearray(batch.view[:HEADER_SIZE])
         stream.take(size, data if size <= RECORD_BYTES else None)
@@ -177,41 +176,34 @@ def _plain(data: bytearray, count: int) -> RecordBatch:
     return plain
 
 
-def _whole_records(window: bytes) -> tuple[int, int, int]:
-    """How many records form the next piece, where the last starts and where it ends. The first may exceed `window`."""
-    count = last = end = 0
+def _whole_records(window: bytes) -> tuple[int, int, int, int]:
+    """How many records form the next piece, its size, and the deltas of its last. The first may exceed `window`."""
+    reader, count, last, end = Reader(window), 0, 0, 0
     while not count or (count < PIECE_RECORDS and end + _VARINT_BYTES <= len(window)):
-        length, start = decode_varint(window, end)
-        if length <= 0:
+        reader.seek(end, len(window))
+        if (length := reader.number(32)) <= 0:
             raise InvalidRecordError(f"a record declares {length} bytes")
-        if count and start + length > len(window):
+        if count and length > len(window) - reader.at:
             break
-        count, last, end = count + 1, end, start + length
-    return count, last, end
-
-
-def _head(data: Buffer, position: int) -> tuple[int, int, int]:
-    """The timestamp delta and the offset delta of the record at a position, and the position of its key."""
-    _, position = decode_varint(data, position)
-    time_delta, position = decode_varlong(data, position + 1)
-    return time_delta, *decode_varint(data, position)
+        count, last, end = count + 1, reader.at, reader.at + length
+    reader.seek(last + 1, len(window))  # after the attributes
+    return count, end, reader.number(64), reader.number(32)
 
 
 def _cut_headers(single: bytearray) -> int:
     """Leave at most `RECORD_HEADERS` headers in a batch of one record, and return how many it had."""
-    count_at = _after_fields(single, _head(single, HEADER_SIZE)[2], 2)
-    count, first = decode_varint(single, count_at)
-    if count > RECORD_HEADERS:
-        del single[_after_fields(single, first, 2 * RECORD_HEADERS) :]
-        single[count_at:first] = encode_varint(RECORD_HEADERS)
-        body = decode_varint(single, HEADER_SIZE)[1]
-        single[HEADER_SIZE:body] = encode_varint(len(single) - body)
-    return count
-
-
-def _after_fields(data: bytearray, position: int, count: int) -> int:
-    """The position after this many keys and values."""
-    for _ in range(count):
-        length, position = decode_varint(data, position)
-        position += max(0, length)
-    return position
+    reader = Reader(bytes(single))
+    reader.begin(HEADER_SIZE, len(single), 1)
+    reader.next()
+    if reader.header_count > RECORD_HEADERS:
+        for _ in range(RECORD_HEADERS):
+            reader.next_header()
+        writer = Writer()
+        writer.begin_record(reader.timestamp_delta, reader.offset_delta)
+        writer.put_nullable(reader.key())
+        writer.put_nullable(reader.value())
+        writer.put_number(RECORD_HEADERS)
+        writer.put_slice(reader.source, reader.headers_at, reader.at - reader.headers_at)
+        writer.end_record()
+        single[HEADER_SIZE:] = writer.view()
+    return reader.header_count

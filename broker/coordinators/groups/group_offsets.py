@@ -140,11 +140,11 @@ class GroupOffsets:
         """Every partition that has a record in the log, decided or not."""
         return list(dict.fromkeys(chain(self.committed, self.pending, self.unconfirmed, *self.pending_txn.values())))
 
-    def set_topic_ids(self, id_for: Callable[[TopicPartition, bytes], bytes]) -> None:
-        """Replace the topic id of each loaded offset. `id_for` gets the partition and the stored id."""
+    def set_topic_ids(self, id_for: Callable[[TopicPartition, bytes, int], bytes]) -> None:
+        """Replace each loaded offset's topic id. `id_for` gets the partition, the stored id and the batch offset."""
         for commits in (self.committed, *self.pending_txn.values()):
             for partition, (batch_offset, value) in commits.items():
-                topic_id = id_for(partition, value.topic_id)
+                topic_id = id_for(partition, value.topic_id, batch_offset)
                 if topic_id is not value.topic_id:  # equal ids share one object afterwards
                     bound = _new(OffsetAndMetadata, (*value[:5], topic_id))
                     commits[partition] = _new(CommittedOffset, (batch_offset, bound))

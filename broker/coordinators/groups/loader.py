@@ -22,14 +22,14 @@ from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
 from odradek.broker.coordinators.groups.group import Group, GroupBase
 from odradek.broker.coordinators.groups.group_offsets import CommittedOffset, GroupOffsets
 from odradek.broker.coordinators.groups.metadata_manager import LoadedGroups
-from odradek.broker.coordinators.groups.records import keys, values
+from odradek.broker.coordinators.groups.records import keys
+from odradek.broker.coordinators.groups.records.topic_id_headers import RecentHeaders, decode_joined
 from odradek.broker.coordinators.groups.share import changes as share_changes
 from odradek.broker.coordinators.groups.share.group import ShareGroup
 from odradek.broker.coordinators.stored_records import scans_of
 from odradek.log.records.batch import CONTROL_MASK, TRANSACTIONAL_MASK
 from odradek.log.records.record import ControlType, control_type_of
-from odradek.log.records.scan.bulk import Scan
-from odradek.log.records.scan.python_bulk import NO_KEY, NO_VALUE
+from odradek.log.records.scan.bulk import NO_KEY, NO_VALUE, Scan
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ProtocolError
 from odradek.timer.clock import Clock
@@ -116,14 +116,12 @@ class _Run:
         self.last_index: dict[bytes, int] = {}
         self.bases, self.offsets = array("q"), array("q")
         self.values: list[bytes | None] = []
-        self.scans = 0
 
     def add(self, keys: list[bytes], found: Scan) -> None:
         self.last_index.update(zip(keys, count(len(self.values))))
         self.bases.frombytes(found.bases.cast("B"))
         self.offsets.frombytes(found.offsets.cast("B"))
         self.values += found.values
-        self.scans += 1
 
 
 def _in_one_version(key: bytes) -> bytes:
@@ -134,6 +132,7 @@ class _Pass:
     def __init__(self) -> None:
         self._last: _Written = {}
         self._run = _Run()
+        self._headers = RecentHeaders()
         self.open: dict[int, _Values] = {}
         self.records = 0
         self._unknown: set[int] = set()
@@ -143,10 +142,11 @@ class _Pass:
             raise ProtocolError(f"the record at offset {found.offsets[found.keys.index(None)]} has no key")
         keys = cast("list[bytes]", found.keys)
         self.records += len(keys)
+        if self._headers.scans >= _RUN_SCANS:
+            self._join_headers()
+        self._headers.add(found)
         if not found.has_transactions and not (self.open and NO_VALUE in found.kinds):
             self._run.add(keys, found)
-            if self._run.scans >= _RUN_SCANS:
-                self._end_run()
             return
         self._end_run()
         columns = zip(found.bases, found.offsets, found.values, strict=True)
@@ -173,6 +173,16 @@ class _Pass:
             if key not in last or last[key][1] <= offset:  # the run may have it in two versions
                 last[key] = (run.bases[index], offset, run.values[index])
 
+    def _join_headers(self) -> None:
+        self._end_run()
+        joined, self._headers = self._headers.joined, RecentHeaders()
+        for key, (batch_offset, offset, value) in paced(self._last.items()):
+            if key.startswith(_OFFSET_KEY) and (with_id := joined(batch_offset, key, value)) is not value:
+                self._last[key] = batch_offset, offset, with_id
+        for written in self.open.values():
+            for key, (batch_offset, value) in written.items():
+                written[key] = batch_offset, joined(batch_offset, key, value)
+
     def _end_transaction(self, producer_id: int, marker_key: bytes | None) -> None:
         self.records -= 1
         written = self.open.pop(producer_id, {})
@@ -184,7 +194,7 @@ class _Pass:
 
     def by_type(self) -> tuple[_Values, list[_Values]]:
         """The offsets, and the records of each of `_STORED_TYPES`."""
-        self._end_run()
+        self._join_headers()
         offsets: _Values = {}
         groups: list[_Values] = [{} for _ in _STORED_TYPES]
         by_prefix = {
@@ -267,7 +277,7 @@ class _Filler:
             partition = self._partitions.get(encoded_partition)
             if partition is None:
                 partition = self._partitions[encoded_partition] = keys.decode_partition(encoded_partition)
-            yield offsets, partition, CommittedOffset(batch_offset, values.decode_offset_value(value))
+            yield offsets, partition, CommittedOffset(batch_offset, decode_joined(value))
 
     def _offsets_of(self, key: bytes, encoded_group: bytes) -> GroupOffsets:
         group_id, _ = keys.decode_offset(key)

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Protocol
 from odradek.broker.coordinators.coordinator_log import ALL_REPLICAS, Batch
 from odradek.broker.coordinators.internal_topic import read_batches
 from odradek.broker.replication.leader import partition_reads
-from odradek.broker.replication.results import PartitionAppendResult
+from odradek.broker.replication.leader_appender import Place, Waits
+from odradek.broker.replication.results import AppendResult, Write
 from odradek.controller.topic_names import SHARE_TOPIC
-from odradek.log.partition.leader_appends import Run
 from odradek.log.records.append_types import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -52,19 +52,23 @@ class ReplicatedStateLog:
         self._tp = TopicPartition(SHARE_TOPIC, partition)
 
     def append(self, batch: bytes | bytearray) -> int:
-        run = Run(AppendOrigin.COORDINATOR, lambda _: True)
-        self._appender.append_records(self._tp, run, ((self, batch),))
-        if run.has_failed(self):
-            raise ApiError(self._appender.result_of(run, self).error)
-        return run.offsets[self]
+        place, write = Place(self._tp, self._partitions), Write(ALL_REPLICAS, 0)
+        write.batches[place] = place.check(batch, AppendOrigin.COORDINATOR)
+        self._appender.append((write,), AppendOrigin.COORDINATOR)
+        if write.has_failed:
+            raise ApiError(write.results[place].error)
+        return write.results[place].base_offset
 
     def await_replication(self, offset: int, timeout_ms: int, on_done: Callable[[ErrorCode], None]) -> None:
-        tp, log = self._tp, self._leader_log()
+        log = self._leader_log()
         if log is not None and log.high_watermark > offset:
             on_done(ErrorCode.NONE)
             return
-        pending = {tp: PartitionAppendResult(ErrorCode.NONE, offset, offset)}
-        self._appender.acknowledge(timeout_ms, ALL_REPLICAS, pending, lambda results: on_done(results[tp].error))
+        # An answer may rest on a record that another request has written, or that was loaded.
+        place, write = Place(self._tp, self._partitions), Write(ALL_REPLICAS, timeout_ms)
+        write.results[place], write.waiting = AppendResult(ErrorCode.NONE, offset), 1
+        waits: Waits = {(place, ALL_REPLICAS, timeout_ms): [(offset, write)]}
+        self._appender.await_replicas((write,), waits, lambda _: on_done(write.results[place].error))
 
     def read(self, buffer_bytes: int) -> Iterable[Batch]:
         log = self._leader_log()

@@ -321,7 +321,8 @@ class TransactionCoordinator:
         """Decide the transaction; answered once the decision is replicated, the markers follow.
 
         The request does not name its transaction, so only the age of its connection, `opened_ns`, shows that it was
-        delayed and repeated. Raises OvertakenError.
+        delayed and repeated. Raises OvertakenError. On a connection from before the load, it may have been repeated to
+        another coordinator. It is then sent back once, because only a producer that still waits for it sends it again.
         """
 
         def prepare(metadata: TransactionMetadata) -> Transition | None:
@@ -333,6 +334,10 @@ class TransactionCoordinator:
             is_open = metadata.state is TransactionState.ONGOING
             if not is_open and (refusal := _END_OF_CLOSED[metadata.state, commit]):
                 raise ApiError(refusal)
+            predates_load = metadata.loaded[0] == producer.producer_epoch and opened_ns <= metadata.loaded[1]
+            if is_open and predates_load and opened_ns != metadata.asked_again_ns:
+                metadata.asked_again_ns = opened_ns
+                raise ApiError(ErrorCode.CONCURRENT_TRANSACTIONS)
             metadata.last_end = producer, opened_ns
             return metadata.prepare_end(commit, self._clock.wall_ms()) if is_open else None
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from struct import Struct
-from typing import NamedTuple
 
 from odradek.broker.coordinators.transactions.state import TransactionMetadata, TransactionState, Transition
 from odradek.log.topic_partition import TopicPartition
@@ -14,6 +12,7 @@ from odradek.network.protocol.messages.transaction_log_key import TransactionLog
 from odradek.network.protocol.messages.transaction_log_value import PartitionsSchema, TransactionLogValue
 
 KEY_VERSION = 0
+_KEY_PREFIX = KEY_VERSION.to_bytes(2)
 VALUE_VERSION = 0
 TAGGED_VALUE_VERSION = 1
 """Has the tagged fields that transaction version 2 needs after a failover."""
@@ -30,27 +29,6 @@ class StoredTransaction:
 
     transactional_id: str
     metadata: TransactionMetadata | None
-
-
-class _Usual(NamedTuple):
-    """One encoding of a value without partitions. `counts` stand for a null and an empty array."""
-
-    version: int
-    layout: Struct
-    counts: tuple[int, int]
-    tags: bytes
-    transaction_version: int = 0
-
-
-_KEY_HEADS = [size.to_bytes(4) for size in range(0x80)]
-_WITHOUT_PARTITIONS = {
-    each.layout.size: each
-    for each in (
-        _Usual(VALUE_VERSION, Struct(">hqhibiqq0s"), (-1, 0), b""),
-        _Usual(TAGGED_VALUE_VERSION, Struct(">hqhibbqq1s"), (0, 1), b"\0"),
-        _Usual(TAGGED_VALUE_VERSION, Struct(">hqhibbqq5s"), (0, 1), b"\1\2\2\0\2", 2),
-    )
-}
 
 
 def encode_key(transactional_id: str) -> bytes:
@@ -87,39 +65,25 @@ def decode(key: bytes, value: bytes | None) -> StoredTransaction:
 
 
 def _decode_key(key: bytes) -> str:
-    name = key[4:]
-    if len(name) < 0x80 and key[:4] == _KEY_HEADS[len(name)] and name.isascii():
-        return name.decode()
-    if int.from_bytes(key[:2], "big", signed=True) != KEY_VERSION:
+    if not _KEY_PREFIX.startswith(key[:2]):
         raise UnknownKeyVersionError(key[:2].hex())
-    return TransactionLogKey.decode_versioned(key).transactional_id
+    transactional_id: str = TransactionLogKey.row_of_versioned(key)[0]
+    return transactional_id
 
 
 def decode_metadata(key: bytes, value: bytes) -> TransactionMetadata:
-    """A load decodes up to millions of ids without partitions, so those do not go through the protocol's codec."""
+    """A load decodes up to millions of ids, so it reads rows."""
     transactional_id = _decode_key(key)
-    if (usual := _WITHOUT_PARTITIONS.get(len(value))) is not None:
-        version, producer_id, epoch, timeout_ms, status, count, updated, started, tags = usual.layout.unpack(value)
-        if version == usual.version and count in usual.counts and tags == usual.tags and status in _STATES:
-            metadata = TransactionMetadata(
-                transactional_id, producer_id, timeout_ms, epoch, -1, -1, _STATES[status], set(), started, updated
-            )
-            metadata.transaction_version = usual.transaction_version
-            return metadata
-    stored = TransactionLogValue.decode_versioned(value)
-    if (state := _STATES.get(stored.transaction_status)) is None:
-        raise ProtocolError(f"the transaction of {transactional_id!r} has unknown state {stored.transaction_status}")
-    metadata = TransactionMetadata(
-        transactional_id, stored.producer_id, stored.transaction_timeout_ms, stored.producer_epoch
+    producer_id, epoch, timeout_ms, status, topics, updated, started, previous, next_id, transaction_version = (
+        TransactionLogValue.row_of_versioned(value)
     )
-    metadata.state = state
-    metadata.start_timestamp = stored.transaction_start_timestamp_ms
-    metadata.last_update_timestamp = stored.transaction_last_update_timestamp_ms
-    metadata.last_producer_id = stored.previous_producer_id
-    metadata.next_producer_id = stored.next_producer_id
-    metadata.transaction_version = stored.client_transaction_version
-    for entry in stored.transaction_partitions or ():
-        metadata.partitions.update(TopicPartition(entry.topic, partition) for partition in entry.partition_ids)
+    if (state := _STATES.get(status)) is None:
+        raise ProtocolError(f"the transaction of {transactional_id!r} has unknown state {status}")
+    metadata = TransactionMetadata(transactional_id, producer_id, timeout_ms, epoch, previous, state=state)
+    metadata.start_timestamp, metadata.last_update_timestamp = started, updated
+    metadata.next_producer_id, metadata.transaction_version = next_id, transaction_version
+    for topic, indexes in topics or ():
+        metadata.partitions.update(TopicPartition(topic, index) for index in indexes)
     return metadata
 
 

@@ -129,6 +129,10 @@ class TransactionMetadata:
     """Of the last request that added partitions or decided: 2, or 0 for the earlier protocol."""
     last_end: tuple[object, int] = field(default=(None, 0), repr=False, compare=False)
     """The producer whose EndTxn was last accepted, and when that request's connection was opened. It is not stored."""
+    loaded: tuple[int | None, int] = field(default=(None, 0), repr=False, compare=False)
+    """The producer epoch that was read from the log, and when the load began."""
+    asked_again_ns: int = field(default=0, repr=False, compare=False)
+    """When the connection was opened whose EndTxn was last sent back because the connection is older than the load."""
 
     @property
     def is_version_2(self) -> bool:

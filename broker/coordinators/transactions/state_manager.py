@@ -111,11 +111,13 @@ class TransactionStateManager:
         an empty list. None if not all that was read is committed: nothing has changed, and it is to be tried again.
         Raises what reading raises; the partition is not owned then.
         """
-        started = self._clock.monotonic_ms()
+        started, started_ns = self._clock.monotonic_ms(), self._clock.monotonic_ns()
         loaded: Ids = {}
         try:
             for record in paced(self._last_values(partition).items()):
                 _take(loaded, partition, record)
+            for metadata in paced(loaded.values()):
+                metadata.loaded = metadata.producer_epoch, started_ns
         except Exception:
             self.ownership.abandon_load(partition, epoch)
             raise

@@ -5,8 +5,8 @@ metric is added or removed, and so is the text of each slice until one of its va
 partition by partition and not line by line.
 After each slice the maker waits, so that requests do not find the interpreter taken for longer than a slice.
 
-Written by hand, because prometheus-client takes longer for a page of this size, and in one piece (`python -m
-benchmarks.interference.metrics`). What a process and its garbage collector show does come from there.
+Written by hand, because prometheus-client takes longer for a page of this size, and in one piece.
+What a process and its garbage collector show does come from there.
 """
 
 from __future__ import annotations

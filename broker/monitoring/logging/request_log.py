@@ -84,9 +84,14 @@ def _ms(nanoseconds: int) -> float:
     return round(nanoseconds / _MS, 3)
 
 
+def traced_fields(request: Request) -> Any:
+    """For a request whose body is about to be dropped. None unless the log shows fields."""
+    return _fields(request) if logger.isEnabledFor(TRACE) else None
+
+
 def _fields(request: Request) -> Any:
     try:
-        return _shown(request.message)
+        return _shown(request.message) if request.frame else request.shown
     except ProtocolError:
         return None
 

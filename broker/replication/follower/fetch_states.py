@@ -84,10 +84,13 @@ class FetchStates(dict[TopicPartition, PartitionFetchState]):
         super().__init__()
         self.changed: dict[TopicPartition, None] = {}
         """Since the last round, in the order of the changes."""
+        self.has_unfetched = False
+        """Whether any of those was put in another state than FETCHING."""
 
     def __setitem__(self, tp: TopicPartition, state: PartitionFetchState) -> None:
         super().__setitem__(tp, state)
         self.changed[tp] = None
+        self.has_unfetched |= state.state is not _FETCHING
 
     def pop(self, tp: TopicPartition, *default: Any) -> Any:
         """As a dict's."""
@@ -99,6 +102,8 @@ class FetchStates(dict[TopicPartition, PartitionFetchState]):
         _pop(self, tp, None)
         _set(self, tp, state)
         self.changed[tp] = None
+        if state.state is not _FETCHING:
+            self.has_unfetched = True
 
 
 class Wanted:
@@ -118,6 +123,11 @@ class Wanted:
         self._changes: dict[TopicPartition, None] = {}
         self._all_again_ms = 0
 
+    @property
+    def is_settled(self) -> bool:
+        """Whether nothing has to be truncated or compared. Lock-free: whoever changes that wakes the fetcher."""
+        return not (self._unsettled or self._states.has_unfetched)
+
     def unsettled(self) -> list[tuple[TopicPartition, PartitionFetchState]]:
         """Those that may have to be truncated: what has changed or is not fetched."""
         states = self._states
@@ -126,22 +136,23 @@ class Wanted:
     def update(self, now_ms: int) -> None:
         """Bring `partitions` up to date."""
         states, wanted = self._states, self.partitions
-        lagging = self._lagging if self._lagging and self._is_throttling() else {}
-        looked_at: Collection[TopicPartition] = self._unsettled | lagging | states.changed
-        if now_ms >= self._all_again_ms:
-            self._all_again_ms = now_ms + LOOK_AT_ALL_MS
-            looked_at = [*states, *(tp for tp in looked_at if tp not in states)]
-        states.changed.clear()
-        for tp in looked_at:
-            state = states.get(tp)
-            item = None if state is None else self._item(tp, state, now_ms)
-            if self._unsettled:
-                self._unsettled.pop(tp, None)
-            if self._lagging:
+        looked_at: Collection[TopicPartition] = states.changed
+        states.changed, states.has_unfetched = {}, False
+        if self._unsettled or self._lagging:
+            lagging = self._lagging if self._lagging and self._is_throttling() else {}
+            looked_at = [*{**self._unsettled, **lagging, **dict.fromkeys(looked_at)}]
+            self._unsettled = {}
+            for tp in looked_at:
                 self._lagging.pop(tp, None)
-            if state is not None and item is None:
+        if now_ms >= self._all_again_ms:
+            self._all_again_ms, self._lagging = now_ms + LOOK_AT_ALL_MS, {}
+            looked_at = [*states, *(tp for tp in looked_at if tp not in states)]
+        for tp in looked_at:
+            if (state := states.get(tp)) is None:
+                item = None
+            elif (item := self._item(tp, state, now_ms)) is None:
                 self._unsettled[tp] = None
-            elif state is not None and not state.is_replica_in_sync:
+            elif state.lag != 0:
                 self._lagging[tp] = None
             if wanted.get(tp) != item:
                 wanted.pop(tp, None)

@@ -28,6 +28,7 @@ from odradek.broker.replication.follower.followed import LEVELS, AskedLeader, Fo
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.rebuilds import Finish, Rebuilds
 from odradek.broker.replication.follower.room import Room
+from odradek.broker.replication.follower.session import Answer
 from odradek.broker.replication.follower.syncs import sync_together
 from odradek.broker.replication.follower.truncation.alignment import Alignment, Diverged
 from odradek.broker.replication.follower.truncation.copies import Copies, ReadBatches
@@ -45,7 +46,6 @@ from odradek.log.errors import CorruptRecordError, InvalidRecordError, LogError,
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.network.protocol.replica_tags import LogSummary
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.platform.disk import AWAITED
@@ -59,7 +59,7 @@ SHUTDOWN_MS = 30_000
 _STORING_MS = 20
 """How long a fetch may wait while a log start offset is being stored."""
 _UNLISTED_MS = 100
-_COMPARING = ReplicaState.COMPARING
+_COMPARING, _FETCHING = ReplicaState.COMPARING, ReplicaState.FETCHING
 
 
 class FailedPartitions:
@@ -255,7 +255,7 @@ class ReplicaFetcher:
         retries = self._followed.retries
         if retries.due:
             retries.begin_round(self._clock.monotonic_ms())
-        if self._alignment.settle(self._wanted, self._clock.monotonic_ms()):
+        if not self._wanted.is_settled and self._alignment.settle(self._wanted, self._clock.monotonic_ms()):
             self._worker.wake()
         if self._reserves.is_tight:
             self._room.begin_round(self._clock.monotonic_ms())
@@ -335,11 +335,11 @@ class ReplicaFetcher:
             self._received, self._appended_bytes = [], 0
         return True
 
-    def _apply(self, tp: TopicPartition, asked: FetchPartitionData, answer: PartitionData) -> None:
+    def _apply(self, tp: TopicPartition, asked: FetchPartitionData, answer: Answer) -> None:
         state = self._states.get(tp)
         if state is None or state.fetch_offset != asked.fetch_offset:
             return
-        if not state.is_ready(self._clock.monotonic_ms() if state.delay_until_ms else 0):
+        if state.state is not _FETCHING or (state.delay_until_ms and state.is_delayed(self._clock.monotonic_ms())):
             return
         if state.current_leader_epoch != asked.current_leader_epoch:
             return
@@ -362,12 +362,10 @@ class ReplicaFetcher:
             logger.exception("%s: cannot append the records fetched at offset %d", tp, asked.fetch_offset)
             self._followed.mark_failed(tp)
 
-    def _apply_one(self, tp: TopicPartition, answer: PartitionData, state: PartitionFetchState) -> None:
+    def _apply_one(self, tp: TopicPartition, answer: Answer, state: PartitionFetchState) -> None:
         if not answer.error_code:
-            diverging = answer.diverging_epoch
-            if diverging.epoch >= 0:
-                leader = EpochEndOffset(diverging.epoch, diverging.end_offset)
-                self._diverged.append((tp, state, leader, answer.high_watermark))
+            if (diverging := answer.diverging_epoch) is not None and diverging[0] >= 0:
+                self._diverged.append((tp, state, EpochEndOffset(*diverging), answer.high_watermark))
             else:
                 self._append(tp, answer, state)
             return
@@ -386,17 +384,17 @@ class ReplicaFetcher:
             logger.log(LEVELS.get(error, logging.WARNING), "%s: the leader returned %s", tp, error.name)
             self._followed.delay(tp)
 
-    def _append(self, tp: TopicPartition, answer: PartitionData, state: PartitionFetchState) -> None:
+    def _append(self, tp: TopicPartition, answer: Answer, state: PartitionFetchState) -> None:
         partition = self._partitions.get(tp)
         if partition is None or (log := partition.log) is None:
             self._followed.mark_failed(tp)
             return
         records = answer.records
-        if self._reserves.is_tight and records and not self._room.takes(log, len(records)):  # type: ignore[arg-type]
+        if self._reserves.is_tight and records and not self._room.takes(log, len(records)):
             records = None
         next_offset = state.fetch_offset
         epoch = state.last_fetched_epoch
-        if records is not None and len(records):  # type: ignore[arg-type]
+        if records is not None and len(records):
             if next_offset != log.local.end.message_offset:
                 raise LogError(
                     f"{tp}: offset {state.fetch_offset} was fetched, but the log ends at {log.log_end_offset}"
@@ -409,7 +407,7 @@ class ReplicaFetcher:
                 epoch = info.last_leader_epoch
                 self._appended_bytes += info.valid_bytes
             # All that came, a batch that is cut at the end too: it is paid for again when it comes whole.
-            self._received.append((tp, partition, len(records)))  # type: ignore[arg-type]
+            self._received.append((tp, partition, len(records)))
         mark, start = answer.high_watermark, answer.log_start_offset
         with partition.lock:
             log = partition.log or log
@@ -424,11 +422,11 @@ class ReplicaFetcher:
             self._states.put_last(tp, state)
 
     def _may_catch_up(
-        self, partition: Partition, log: PartitionLog, answer: PartitionData, state: PartitionFetchState
+        self, partition: Partition, log: PartitionLog, answer: Answer, state: PartitionFetchState
     ) -> bool:
         tp = partition.topic_partition
         try:
-            if not self._deletions.are_missed(partition, log, answer.records, answer.high_watermark):  # type: ignore[arg-type]
+            if not self._deletions.are_missed(partition, log, answer.records, answer.high_watermark):
                 return True
         except NO_ANSWER as error:
             self._followed.log_failure("asking for removed tombstones", error)

@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
+import math
 import socket
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
+from functools import cache
 from struct import Struct
-from typing import Any, Final, Protocol
+from typing import Any, Final, NoReturn, Protocol
 
 from odradek.broker.cluster.metadata_cache import Node
 from odradek.broker.config.keys.versions import MetadataVersion
-from odradek.broker.replication.follower.session import FetchSessionClient
+from odradek.broker.replication.follower.session import Answer, FetchSessionClient
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import CorrelationIds
 from odradek.network.client.peer_connection import Openings, PeerConnection
 from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.codec.rows import Row
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.fetch import FetchRequest, FetchResponse, PartitionData
+from odradek.network.protocol.header import RequestHeader, encode_request_header, response_start
+from odradek.network.protocol.messages.fetch import FetchRequest, FetchResponse
 from odradek.network.protocol.messages.list_offsets import (
     ListOffsetsPartition,
     ListOffsetsRequest,
@@ -30,7 +34,7 @@ from odradek.network.protocol.messages.offset_for_leader_epoch import (
 )
 from odradek.network.protocol.replica_tags import DiskNotice, Duties, carried, tags_of
 from odradek.network.socket_wrappers import Session, SocketWrapper
-from odradek.platform.sockets import limit_silence
+from odradek.platform.sockets import limit_calls, limit_silence
 from odradek.timer.clock import Clock
 
 _FETCH: Final = int(ApiKey.FETCH)
@@ -53,25 +57,25 @@ class LeaderConnection(PeerConnection):
 
     def __init__(self, *arguments: Any, **named: Any) -> None:
         super().__init__(*arguments, **named)
-        self._timeout_ms: float | None = None
+        self._timeout_ms = math.inf
         self._buffer = memoryview(bytearray(_READ_AHEAD_BYTES))
         self._ahead = self._buffer[:0]
-        name = self.client_id.encode()
-        self._header_end = len(name).to_bytes(2) + name + b"\0"
 
-    def fetch(self, body: bytes, version: int) -> tuple[int, memoryview]:
-        """`call` for an encoded Fetch request of a flexible version. Returns the correlation id and the response."""
+    def fetch(self, request: Row, version: int) -> Row:
+        """`call` for the rows of a Fetch request and its response."""
         if not self._is_open:
             self._await_open(None)
         self._begin_use()
         try:
             if self._session is not None and self._session.is_due():
                 self._renew(self._session)
-            correlation_id, rest = self._ids.take(), self._header_end + body
+            header = RequestHeader(_FETCH, version, self._ids.take(), self.client_id)
+            rest = _header_end(version, self.client_id) + FetchRequest.encode_rows[version](request)
             deadline_ms = self._clock.monotonic_ms() + self._socket_timeout_ms
             try:
-                self._send_all([_START(8 + len(rest), _FETCH, version, correlation_id) + rest], deadline_ms)
-                return correlation_id, self._receive_frame(deadline_ms)
+                self._send_all([_START(8 + len(rest), _FETCH, version, header.correlation_id) + rest], deadline_ms)
+                response = self._receive_frame(deadline_ms)
+                return FetchResponse.decode_rows[version](response, response_start(header, response), len(response))
             except OSError as error:
                 self._fail(error)
         except BaseException:
@@ -85,14 +89,19 @@ class LeaderConnection(PeerConnection):
         limit_silence(sock, _SILENCE_S)
 
     def _renew(self, session: Session) -> None:
-        self._timeout_ms = None
+        self._timeout_ms = math.inf
         super()._renew(session)
 
     def _wait_limit(self, deadline_ms: int) -> None:
         left = deadline_ms - self._clock.monotonic_ms()
-        if left <= 0 or self._timeout_ms is None or abs(left - self._timeout_ms) > _SLACK_MS:
-            super()._wait_limit(deadline_ms)
+        if left <= 0:
+            raise TimeoutError("timed out")
+        if not -_SLACK_MS <= left - self._timeout_ms <= _SLACK_MS:
+            limit_calls(self._socket, left / 1000)
             self._timeout_ms = left
+
+    def _fail(self, error: OSError) -> NoReturn:
+        super()._fail(TimeoutError("timed out") if isinstance(error, BlockingIOError) else error)
 
     def _receive_frame(self, deadline_ms: int) -> memoryview:
         if not self._ahead:
@@ -112,6 +121,12 @@ class LeaderConnection(PeerConnection):
             super()._receive_into(buffer[len(taken) :], deadline_ms)
 
 
+@cache
+def _header_end(version: int, client_id: str) -> bytes:
+    """What follows the correlation id in the header of a Fetch request."""
+    return encode_request_header(RequestHeader(_FETCH, version, 0, client_id))[8:]
+
+
 class LeaderEndpoint(Protocol):
     """All calls block, and raise `OSError` when no answer comes and `ApiError` when the whole request is refused."""
 
@@ -121,7 +136,7 @@ class LeaderEndpoint(Protocol):
 
     def fetch(
         self, wanted: Mapping[TopicPartition, FetchPartitionData], changed: Collection[TopicPartition]
-    ) -> dict[TopicPartition, PartitionData]:
+    ) -> dict[TopicPartition, Answer]:
         """`changed` are those that are asked for otherwise, or not any more, than in the call before."""
         ...
 
@@ -201,46 +216,22 @@ class RemoteLeader:
 
     def fetch(
         self, wanted: Mapping[TopicPartition, FetchPartitionData], changed: Collection[TopicPartition]
-    ) -> dict[TopicPartition, PartitionData]:
-        return self._fetch_message(*self._session.build(wanted, changed, self._fetch_version))
-
-    def _limits(self) -> tuple[int, int, int]:
-        """The wait of the next fetch, and its minimum and maximum bytes."""
-        settings, limit_ms = self._settings, self.wait_limit_ms
+    ) -> dict[TopicPartition, Answer]:
+        session, settings, limit_ms = self._session, self._settings, self.wait_limit_ms
+        topics, forgotten, version = session.advance(wanted, changed, self._fetch_version)
         wait_ms = settings.max_wait_ms if limit_ms is None else min(limit_ms, settings.max_wait_ms)
-        return wait_ms, settings.min_bytes, settings.max_bytes
-
-    def _fetch_message(self, request: FetchRequest, version: int) -> dict[TopicPartition, PartitionData]:
-        request.max_wait_ms, request.min_bytes, request.max_bytes = self._limits()
-        if version >= 15:
-            request.replica_state.replica_id = self._broker_id
-            request.replica_state.replica_epoch = self._broker_epoch()
-        else:
-            request.replica_id = self._broker_id
         try:
-            response = self._call(request, version)
+            me = self._broker_id
+            replica_id, state = (me, None) if version < 15 else (-1, (me, self._broker_epoch()))
+            request = (
+                None, replica_id, state, wait_ms, settings.min_bytes, settings.max_bytes, 0, session.id, session.epoch,
+                topics, forgotten, "",
+            )  # fmt: skip
+            response = self._connected().fetch(request, version)
         except BaseException:
-            self._session.on_failure()
+            session.on_failure()
             raise
-        return self._answers_of(response, version)
-
-    def _answers_of(self, response: FetchResponse, version: int) -> dict[TopicPartition, PartitionData]:
-        session = self._session
-        names = session.names
-        answers: dict[TopicPartition, PartitionData] = {}
-        unknown = False
-        for topic in response.responses:
-            name = names.get(topic.topic_id) if version >= 13 else topic.topic
-            if name is None:
-                unknown = True
-                continue
-            for partition in topic.partitions:
-                answers[tuple.__new__(TopicPartition, (name, partition.partition_index))] = partition
-        if not session.handle(response, answers, unknown):
-            if response.error_code == ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR:
-                raise ApiError(ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR)
-            return {}
-        return answers
+        return session.follow(response, version)
 
     def offset(self, tp: TopicPartition, timestamp: int, current_leader_epoch: int) -> int:
         answer = self.list_offsets({tp: current_leader_epoch}, timestamp)[tp]

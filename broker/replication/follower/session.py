@@ -5,18 +5,12 @@ from __future__ import annotations
 import logging
 from collections import Counter
 from collections.abc import Collection, Mapping
+from typing import Any, Final, NamedTuple
 
 from odradek.broker.replication.results import FetchPartitionData
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.fetch import (
-    FetchPartition,
-    FetchRequest,
-    FetchResponse,
-    FetchTopic,
-    ForgottenTopic,
-    PartitionData,
-)
+from odradek.network.protocol.codec.rows import Row
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import ZERO_UUID
 
 logger = logging.getLogger("broker.replication.follower.fetch_session_client")
@@ -25,6 +19,24 @@ INITIAL_EPOCH = 0
 _MAX_EPOCH = 2**31 - 1
 _FIRST_VERSION_WITH_TOPIC_IDS = 13
 _LAST_VERSION_WITH_NAMES = 12
+_NO_HIGH_WATERMARK: Final = 2**63 - 1
+_new: Final = tuple.__new__
+
+
+class Answer(NamedTuple):
+    """The row of a partition in a Fetch response."""
+
+    partition_index: int = 0
+    error_code: int = 0
+    high_watermark: int = 0
+    last_stable_offset: int = -1
+    log_start_offset: int = -1
+    diverging_epoch: tuple[int, int] | None = None
+    current_leader: Row | None = None
+    snapshot_id: Row | None = None
+    aborted_transactions: Any = ()
+    preferred_read_replica: int = -1
+    records: Any = None
 
 
 class FetchSessionClient:
@@ -46,70 +58,36 @@ class FetchSessionClient:
 
     def advance(
         self, wanted: Mapping[TopicPartition, FetchPartitionData], changed: Collection[TopicPartition], version: int
-    ) -> tuple[Mapping[TopicPartition, FetchPartitionData], dict[TopicPartition, bytes], int]:
-        """What the next request names and forgets, and the version to send it in.
+    ) -> tuple[list[Row], list[Row], int]:
+        """The rows of the topics that the next request names and forgets, and the version to send it in.
 
         `changed` are all partitions in which `wanted` differs from the call before. Without a topic id for every
         partition the version falls to the last one that uses names.
         """
-        to_send: Mapping[TopicPartition, FetchPartitionData]
-        forgotten: dict[TopicPartition, bytes] = {}
         if self.epoch == INITIAL_EPOCH:
-            to_send = wanted
-            self._partitions, self._of_id, self.names = {}, Counter(), {}
-            for tp, item in wanted.items():
-                self._put(tp, item)
-        else:
-            to_send = self._put_changed(wanted, changed, forgotten)
-        if ZERO_UUID in self._of_id and version >= _FIRST_VERSION_WITH_TOPIC_IDS:
-            version = _LAST_VERSION_WITH_NAMES
-        return to_send, forgotten, version
-
-    def message(
-        self, to_send: Mapping[TopicPartition, FetchPartitionData], forgotten: Mapping[TopicPartition, bytes]
-    ) -> FetchRequest:
-        return FetchRequest(
-            session_id=self.id,
-            session_epoch=self.epoch,
-            topics=_topics(to_send),
-            forgotten_topics_data=_forgotten(forgotten) if forgotten else [],
-        )
-
-    def build(
-        self, wanted: Mapping[TopicPartition, FetchPartitionData], changed: Collection[TopicPartition], version: int
-    ) -> tuple[FetchRequest, int]:
-        """The partitions and session fields of the next request, and the version to send it in."""
-        to_send, forgotten, version = self.advance(wanted, changed, version)
-        return self.message(to_send, forgotten), version
-
-    def _put_changed(
-        self,
-        wanted: Mapping[TopicPartition, FetchPartitionData],
-        changed: Collection[TopicPartition],
-        forgotten: dict[TopicPartition, bytes],
-    ) -> dict[TopicPartition, FetchPartitionData]:
-        """Follow the changes; returns what has to be sent, and adds to `forgotten`."""
-        to_send: dict[TopicPartition, FetchPartitionData] = {}
+            self._partitions, self._of_id, self.names, changed = {}, Counter(), {}, wanted
+        named: dict[tuple[str, bytes], Row] = {}
+        forgotten: dict[tuple[str, bytes], list[int]] = {}
         for tp in changed:
             item, known = wanted.get(tp), self._partitions.get(tp)
             if item == known:
                 continue
-            if known is not None and item is not None and known.topic_id == item.topic_id:
-                self._partitions[tp] = to_send[tp] = item
-                continue
-            if known is not None:
+            name, number = tp
+            if known is not None and (item is None or known.topic_id != item.topic_id):
                 self._drop(tp, known)
+                if item is None or known.topic_id != ZERO_UUID:
+                    forgotten.setdefault((name, known.topic_id), []).append(number)
+                known = None
             if item is not None:
-                self._put(tp, item)
-                to_send[tp] = item
-            if known is not None and (item is None or known.topic_id not in (ZERO_UUID, item.topic_id)):
-                forgotten[tp] = known.topic_id
-        return to_send
-
-    def _put(self, tp: TopicPartition, item: FetchPartitionData) -> None:
-        self._partitions[tp] = item
-        self._of_id[item.topic_id] += 1
-        self.names[item.topic_id] = tp.topic
+                topic_id, offset, start, max_bytes, epoch, last_epoch = self._partitions[tp] = item
+                if known is None:
+                    self._of_id[topic_id] += 1
+                    self.names[topic_id] = name
+                row = number, epoch, offset, last_epoch, start, max_bytes, ZERO_UUID, _NO_HIGH_WATERMARK
+                named.setdefault((name, topic_id), (name, topic_id, []))[2].append(row)
+        if ZERO_UUID in self._of_id and version >= _FIRST_VERSION_WITH_TOPIC_IDS:
+            version = _LAST_VERSION_WITH_NAMES
+        return [*named.values()], [(*key, numbers) for key, numbers in forgotten.items()] if forgotten else [], version
 
     def _drop(self, tp: TopicPartition, item: FetchPartitionData) -> None:
         del self._partitions[tp]
@@ -117,40 +95,37 @@ class FetchSessionClient:
         if not self._of_id[item.topic_id]:
             del self._of_id[item.topic_id], self.names[item.topic_id]
 
-    def handle(self, response: FetchResponse, answers: Mapping[TopicPartition, PartitionData], unknown: bool) -> bool:
-        """Follow the session from an answer; `False` if its partitions must not be used.
-
-        `unknown` says that the answer names a topic id which is not in the session.
-        """
-        if response.error_code:
-            error = ErrorCode.of(response.error_code)
+    def follow(self, response: Row, version: int) -> dict[TopicPartition, Answer]:
+        """Follow the session from a response. Returns its partitions, or none if they must not be used."""
+        throttle_ms, error_code, session_id, topics, _ = response
+        if error_code:
+            error = ErrorCode.of(error_code)
             logger.info("%s: fetch session %d ended with %s", self._name, self.id, error.name)
             self._restart(0 if error is ErrorCode.FETCH_SESSION_ID_NOT_FOUND else self.id)
-            return False
-        if self.epoch == INITIAL_EPOCH and not answers and response.throttle_time_ms > 0:
-            self._restart(0)
-            return False
-        return self.follow(response.session_id, answers, unknown)
-
-    def follow(self, session_id: int, answers: Mapping[TopicPartition, object], unknown: bool) -> bool:
-        """`handle` for a response without an error."""
+            if error is ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR:
+                raise ApiError(error)
+            return {}
+        answers: dict[TopicPartition, Answer] = {}
+        for name, topic_id, rows in topics:
+            known_name = self.names.get(topic_id) if version >= _FIRST_VERSION_WITH_TOPIC_IDS else name
+            for row in rows:
+                answers[_new(TopicPartition, (known_name, row[0]))] = _new(Answer, row)
         if self.epoch == INITIAL_EPOCH:
-            if unknown or answers.keys() != self._partitions.keys():
-                logger.warning("%s: the full fetch response does not match the requested partitions", self._name)
+            if answers.keys() != self._partitions.keys():
+                if answers or throttle_ms <= 0:
+                    logger.warning("%s: the full fetch response does not match the requested partitions", self._name)
                 self._restart(0)
-                return False
+                return {}
             self.id = session_id
-            self.epoch = INITIAL_EPOCH if session_id == 0 else 1
-            return True
-        if unknown or not answers.keys() <= self._partitions.keys():
+        elif not answers.keys() <= self._partitions.keys():
             logger.warning("%s: the fetch response contains partitions that are not in the session", self._name)
             self._restart(self.id)
-            return False
+            return {}
         if session_id == 0:
             self._restart(0)
         else:
             self.epoch = 1 if self.epoch == _MAX_EPOCH else self.epoch + 1
-        return True
+        return answers
 
     def on_failure(self) -> None:
         """The request got no answer: close the session with the next one, and ask for a new one."""
@@ -159,32 +134,3 @@ class FetchSessionClient:
     def _restart(self, session_id: int) -> None:
         self.id = session_id
         self.epoch = INITIAL_EPOCH
-
-
-def _topics(partitions: Mapping[TopicPartition, FetchPartitionData]) -> list[FetchTopic]:
-    topics: dict[str, FetchTopic] = {}
-    for (name, number), (topic_id, offset, log_start, max_bytes, leader_epoch, last_epoch) in partitions.items():
-        topic = topics.get(name)
-        if topic is None:
-            topic = topics[name] = FetchTopic(topic=name, topic_id=topic_id)
-        topic.partitions.append(
-            FetchPartition(
-                partition=number,
-                current_leader_epoch=leader_epoch,
-                fetch_offset=offset,
-                last_fetched_epoch=last_epoch,
-                log_start_offset=log_start,
-                partition_max_bytes=max_bytes,
-            )
-        )
-    return list(topics.values())
-
-
-def _forgotten(partitions: Mapping[TopicPartition, bytes]) -> list[ForgottenTopic]:
-    topics: dict[tuple[str, bytes], ForgottenTopic] = {}
-    for tp, topic_id in partitions.items():
-        key = (tp.topic, topic_id)
-        if key not in topics:
-            topics[key] = ForgottenTopic(topic=tp.topic, topic_id=topic_id)
-        topics[key].partitions.append(tp.partition)
-    return list(topics.values())

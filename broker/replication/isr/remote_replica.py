@@ -12,7 +12,7 @@ UNKNOWN_OFFSET_METADATA = LogOffsetMetadata(UNKNOWN_OFFSET)
 
 
 class Rest(Protocol):
-    """That a follower's fetches leave a partition out, as there is nothing to tell it: `waiting/reader.py`."""
+    """That a follower's fetches leave a partition out, as there is nothing to tell it: a `Subscription`."""
 
     @property
     def fetched_ms(self) -> int:

@@ -27,7 +27,6 @@ from odradek.log.directory.admission import GO, Use
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.replica_tags import Drained, DrainOutcome, PlannedChange, PlannedChanges
 from odradek.timer.clock import Clock
-from odradek.timer.purgatory import Watched
 from odradek.timer.timer import CallTask
 
 logger = logging.getLogger("broker.replication.replica_manager")
@@ -86,7 +85,7 @@ class Drains:
         self.pauses: dict[Partition, Pause] = {}
         """This is empty unless a leader is about to change. Reading it needs no lock."""
         self.admitted: set[Hashable] = set()
-        """A thread adds a Produce request before it looks at `pauses`, and removes it when it is appended or held.
+        """A thread adds a Produce request before it looks at `pauses`, and removes it once it waits or is done.
 
         Lock-free: each operation is one step.
         """
@@ -205,7 +204,7 @@ class Drains:
             return DrainOutcome.BEHIND if is_late else None
         is_committed, writes = log.high_watermark >= end, self._delayed.produce
         writes.check_and_complete(tp)  # the thread that moved the high watermark may not have got to it
-        if is_committed or not Watched(writes)(tp):
+        if is_committed or tp not in writes.by_key:
             return DrainOutcome.DRAINED
         return DrainOutcome.UNREPLICATED if is_late or (waited_ms >= _RESPONSES_MS and not order.can_wait) else None
 

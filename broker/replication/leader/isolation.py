@@ -8,7 +8,7 @@ is acknowledged before the ISR has it.
 
 A review collects the signs, and `deadlines.py` makes deadlines of them. A thawed process reads its queued requests
 before any timer runs, so each request compares those with the clock. Only a review finds the broker isolated, since
-that must not come early. `broker/requests/gates/isolation.py` has what happens to other requests than writes.
+that must not come early. `broker/requests/gates/isolation.py` has what happens to requests.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from functools import partial
 from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import Final
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.replication.leader.deadlines import (
@@ -45,10 +45,6 @@ logger = logging.getLogger("broker.replication.replica_manager")
 
 SILENCE_MS: Final = 500
 """After so long without a follower's sign ZooKeeper is asked, and then at this interval."""
-OFFSET_WAIT_MS: Final = 1_000
-"""A request for offsets waits at most this long for a sign."""
-MAX_HELD_BYTES: Final = 64 << 20
-"""A request that does not fit closes its connection."""
 PROBLEM: Final = "isolated: no in-sync follower fetches, and ZooKeeper does not confirm the session"
 assert TICK_MS + SILENCE_MS < LEASE_MS, "a probe must be sent while its response can still extend the lease"
 
@@ -57,12 +53,6 @@ _NOBODY: Final = -1
 _Deadline = Callable[[Deadlines], int]
 _WRITES: Final[_Deadline] = attrgetter("writes_ns")
 _OFFSETS: Final[_Deadline] = attrgetter("offsets_ns")
-
-
-class _Held(NamedTuple):
-    request: Request
-    deadline_ns: int
-    is_write: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +69,8 @@ class Surroundings:
     """When ZooKeeper last responded."""
     end_waits: Callable[[], None]
     """It is called on the timer's thread, again and again while the broker misses a sign."""
+    on_review: Callable[[], None]
+    """It is called on any thread when the deadlines may have changed."""
     timer: Timer
     clock: Clock
 
@@ -97,33 +89,31 @@ class Isolation:
         self._signs: Signs | None = None
         self._lock = threading.Lock()
         self._machine: frozenset[int] = frozenset()
-        self._is_open = self._is_watching = False
+        self._is_open = self.is_watching = False
         self._fetches = FollowerSigns()
         self._silent: set[int] = set()
         """The followers whose fetches the last review has missed."""
         self._probed_ns = self._confirmed_ns = NEVER_NS
         self._expired_epoch: int | None = None
         """The broker epoch of an expired session, until the controller has given roles to a later one."""
-        self._held: list[_Held] = []
-        self._held_bytes = 0
 
     def open(self, around: Surroundings) -> None:
         self._around, self._machine, self._is_open = around, frozenset(around.machine), True
 
     def close(self) -> None:
         """Call it when the listeners have closed, which silences the followers."""
-        self._is_open = self._is_watching = False
+        self._is_open = self.is_watching = False
 
     # -- what happens ------------------------------------------------------------------------------------------------
 
     def expect_roles(self, assignments: Iterable[Collection[int]]) -> None:
         """A LeaderAndIsr request for partitions with these replicas is about to be applied."""
-        if self._is_watching or not self._is_open or all(map(self._machine.issuperset, assignments)):
+        if self.is_watching or not self._is_open or all(map(self._machine.issuperset, assignments)):
             return
         with self._lock:
-            if self._is_watching:
+            if self.is_watching:
                 return
-            self._is_watching, self.until_ns = True, NEVER_NS
+            self.is_watching, self.until_ns = True, NEVER_NS
         self._tick_later()
 
     def note_roles(self, broker_epoch: int) -> None:
@@ -131,7 +121,7 @@ class Isolation:
         with self._lock:
             if broker_epoch != self._expired_epoch:
                 self._expired_epoch = None
-                if not self._is_watching:
+                if not self.is_watching:
                     self.until_ns = FOREVER_NS
         self.review()
 
@@ -142,7 +132,7 @@ class Isolation:
         self.review()
 
     def note_fetch(self, fetch: Request, replica_id: int, max_wait_ms: int) -> None:
-        if self._is_watching:
+        if self.is_watching:
             self._fetches.note(fetch, replica_id, max_wait_ms)
             if replica_id in self._silent:  # lock-free: the set is replaced as a whole
                 self.review()
@@ -157,7 +147,7 @@ class Isolation:
         self.review()
 
     def _tick_later(self) -> None:
-        if self._is_watching:
+        if self.is_watching:
             self._around.timer.add(CallTask(TICK_MS, self._tick))
 
     def _tick(self) -> None:
@@ -173,7 +163,7 @@ class Isolation:
         """As of the last review."""
         return (signs := self._signs) is not None and signs.missed_ns != FOREVER_NS
 
-    # -- requests ----------------------------------------------------------------------------------------------------
+    # -- questions ---------------------------------------------------------------------------------------------------
 
     def is_replicated(self, partition: Partition | None) -> bool:
         """Whether it has a replica on another machine."""
@@ -184,12 +174,12 @@ class Isolation:
         return partition is not None and partition.is_leader and self.is_replicated(partition)
 
     def doubts(self, partition: Partition) -> bool:
-        """Whether a write to the partition must go to `hold`."""
-        return self._is_watching and self.concerns(partition) and self._has_passed(_WRITES, partition)
+        """Whether a write to the partition must wait for a sign."""
+        return self.is_watching and self.concerns(partition) and self._has_passed(_WRITES, partition)
 
     def doubts_offsets(self, partition: Partition | None) -> bool:
-        """Whether a successor may have passed the partition's offsets, so that a request must go to `hold_read`."""
-        if partition is None or not (self._is_watching and self.is_replicated(partition)):
+        """Whether a successor may have passed the partition's offsets, so that a request must wait for a sign."""
+        if partition is None or not (self.is_watching and self.is_replicated(partition)):
             return False
         return self._has_passed(_OFFSETS, partition)
 
@@ -198,51 +188,24 @@ class Isolation:
             return bool(self._followers_of(partition))
         return self._around.clock.monotonic_ns() >= deadline(deadlines)
 
+    def has_sign(self, *, for_writes: bool) -> bool:
+        """Whether the last review has ended the doubts about writes, or about offsets."""
+        deadlines, deadline = self._deadlines, _WRITES if for_writes else _OFFSETS
+        return deadlines is None or self._around.clock.monotonic_ns() < deadline(deadlines)
+
+    def look_for_sign(self) -> None:
+        """One may have come since the last review. While one is missed, each causes a review by itself."""
+        if not self._misses_a_sign():
+            self.review()
+
     def awaits_isr(self, partition: Partition) -> bool:
         """Whether a write with `acks=1` must wait for the ISR, because a follower can be elected at any moment."""
         return self._expired_epoch is not None and len(partition.isr_state.isr) > 1
 
-    def hold(self, write: Request, timeout_ms: int) -> None:
-        """The write is dispatched again if the doubt ends while its client waits. Otherwise its connection is closed.
-
-        A `timeout_ms` that is not positive says nothing about how long the client waits.
-        """
-        self._hold(_Held(write, write.received_ns + timeout_ms * _MS if timeout_ms > 0 else FOREVER_NS, True))
-
-    def hold_read(self, request: Request) -> None:
-        """The request is dispatched again if a sign comes soon. Otherwise a tick closes its connection."""
-        self._hold(_Held(request, self._around.clock.monotonic_ns() + (OFFSET_WAIT_MS - TICK_MS) * _MS, False))
-
-    def _hold(self, held: _Held) -> None:
-        if not self._misses_a_sign():  # one may have come since the last review
-            self.review()
-        with self._lock:
-            if (end := self._end_of(held, self._around.clock.monotonic_ns())) is None:
-                if not self._held or self._held_bytes + held.request.size <= MAX_HELD_BYTES:
-                    self._held.append(held)
-                    self._held_bytes += held.request.size
-                    return
-                end = Request.close_connection
-        end(held.request)
-
-    def _end_of(self, held: _Held, now_ns: int) -> Callable[[Request], None] | None:
-        """What to do with the request, without the lock. None lets it wait."""
-        if now_ns >= held.deadline_ns or (held.is_write and self.is_isolated):
-            return Request.close_connection
-        if self._deadlines is not None and now_ns >= (_WRITES if held.is_write else _OFFSETS)(self._deadlines):
-            return None
-        return _resume
-
-    def _take_ended(self, now_ns: int) -> list[Callable[[], None]]:
-        ends = [(each, self._end_of(each, now_ns)) for each in self._held]
-        self._held = [each for each, end in ends if end is None]
-        self._held_bytes = sum(each.request.size for each in self._held)
-        return [partial(end, each.request) for each, end in ends if end is not None]
-
     # -- the judgement -----------------------------------------------------------------------------------------------
 
     def review(self) -> None:
-        if not self._is_watching:
+        if not self.is_watching:
             return
         with self._lock:
             now_ns, session_ms = self._around.clock.monotonic_ns(), self._around.session_ms()
@@ -256,11 +219,10 @@ class Isolation:
                 sign_ns = max(sign_ns, self._confirmed_ns)
             was_isolated = self.is_isolated
             self._judge(sign_ns, now_ns, session_ms)
-            is_isolated, ends = self.is_isolated, self._take_ended(now_ns)
+            is_isolated = self.is_isolated
         if is_probe_due:
             self._around.probe(partial(self._note_confirmation, now_ns))
-        for end in ends:
-            end()
+        self._around.on_review()
         if is_isolated and not was_isolated:
             logger.warning(
                 "this broker is %s. It may have been replaced, so it closes the connections of clients that write to "
@@ -315,11 +277,3 @@ class Isolation:
         if (known := self._around.metadata.partition_state(*partition.topic_partition)) is None:
             return set()
         return {_NOBODY} if known.leader_epoch > partition.leader_epoch else followers
-
-
-def _resume(request: Request) -> None:
-    """A client that has hung up repeats its write elsewhere, and those that it has sent behind it."""
-    if request.is_gone:
-        request.close_connection()
-    else:
-        request.dispatch_again()

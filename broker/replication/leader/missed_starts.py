@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from odradek.broker.replication.partition import Partition
 from odradek.controller.zk.session import ZkError
@@ -25,7 +25,8 @@ logger = logging.getLogger("broker.replication.replica_manager")
 class MissedStarts:
     """Thread-safe. It takes no lock of a partition, since a disk may hang."""
 
-    def __init__(self, zk: ZnodeAccess, executor: Executor) -> None:
+    def __init__(self, zk: ZnodeAccess, executor: Executor, on_written: Callable[[TopicPartition], object]) -> None:
+        self._on_written = on_written
         self._zk = zk
         self._executor = executor
         self._lock = threading.Lock()
@@ -41,6 +42,22 @@ class MissedStarts:
             self._is_writing = True
         self._executor.submit(self._write_in_background)
 
+    def share(self, partition: Partition, offset: int) -> None:
+        """Has a deletion below `offset` written soon if any replica lacks it, whatever earlier leaders have done."""
+        if (log := partition.leader_log()) is None or log.topic_id is None:
+            return
+        start = LogStart(log.topic_id, partition.leader_epoch, log.deleted_below)
+        wanted = min(offset, start.offset)
+        if any(max(each.log_start_offset, 0) < wanted for each in list(partition.remote_replicas.values())):
+            with self._lock:
+                self._due[partition.topic_partition] = start
+            self.look_at([partition])
+
+    def is_due(self, tp: TopicPartition) -> bool:
+        """Whether a start has yet to reach ZooKeeper."""
+        with self._lock:
+            return tp in self._due
+
     def write(self, partitions: Iterable[Partition]) -> None:
         """The same, but it waits for ZooKeeper. Raises `ZkError`."""
         self._note(partitions)
@@ -54,6 +71,8 @@ class MissedStarts:
             tried |= starts
             with self._lock:
                 self._due = {tp: start for tp, start in self._due.items() if tp in refused or starts.get(tp) != start}
+            for tp in starts:
+                self._on_written(tp)
 
     def shutdown(self) -> None:
         self._executor.shutdown(0)

@@ -13,10 +13,12 @@ from odradek.broker.replication.results import DEBUGGING_REPLICA_ID, FUTURE_REPL
 from odradek.log.errors import CorruptRecordError
 from odradek.log.records.batch import Buffer, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch, iter_entries
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.network.protocol.messages.offset_for_leader_epoch import (
+    EpochEndOffset,
     OffsetForLeaderEpochRequest,
     OffsetForLeaderPartition,
     OffsetForLeaderTopic,
@@ -75,6 +77,20 @@ class Peers:
         if summary is not None and not summary.is_readable:
             raise ApiError(ErrorCode.REPLICA_NOT_AVAILABLE)
         return summary
+
+    def epoch_end(self, tp: TopicPartition, leader: int, leader_epoch: int, epoch: int) -> EpochEndOffset:
+        """Where `epoch` ends in the leader's log, with its `LogSummary` if it tells one. Raises `NO_ANSWER`."""
+        version = self._config.version.offset_for_leader_epoch_request_version
+        wanted = OffsetForLeaderPartition(partition=tp.partition, current_leader_epoch=leader_epoch, leader_epoch=epoch)
+        topics = [OffsetForLeaderTopic(topic=tp.topic, partitions=[wanted])]
+        request = OffsetForLeaderEpochRequest(replica_id=self._config.broker_id, topics=topics)
+        if version >= _FIRST_FLEXIBLE:
+            request.unknown_tags = MARK
+        with self._connection(leader) as connection:
+            answer: EpochEndOffset = connection.call(request, version).topics[0].partitions[0]
+        if answer.error_code:
+            raise ApiError(ErrorCode.of(answer.error_code))
+        return answer
 
     def batches(self, partition: Partition, broker: int, offsets: range, *, to_log_end: bool = False) -> Batches:
         """See `Copy.read`. Raises `NO_ANSWER`, also at its high watermark, and `CorruptRecordError`.

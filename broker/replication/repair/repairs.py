@@ -44,7 +44,7 @@ _SHUTDOWN_MS = 30_000
 _FAILURES = (NoCopyError, LogError, OSError, ApiError)
 
 
-class _Rounds:
+class Rounds:
     """Calls `attend` for each partition that is due, until that returns True. Its thread starts with the first."""
 
     def __init__(
@@ -104,8 +104,8 @@ class Repairs:
         self._asked: deque[tuple[GiveUp, Callable[[GivenUp], None]]] = deque()
         """Each holds up a connection, which bounds them. Lock-free: only the thread of the repairs takes any."""
         self._checks: dict[TopicPartition, Checks] = {}  # only for the thread of the repairs
-        self._resignations = _Rounds("damaged-leaders", self._resign, clock, workers)
-        self._repairs = _Rounds("replica-repair", self._repair, clock, workers)
+        self._resignations = Rounds("damaged-leaders", self._resign, clock, workers)
+        self._repairs = Rounds("replica-repair", self._repair, clock, workers)
 
     def look_at(self, partitions: Iterable[TopicPartition]) -> None:
         """Their damage or their roles have changed. Does not block."""

@@ -118,6 +118,7 @@ def _told(state: ReplicaState, told: events.Told) -> ReplicaState:
     found = {Finding.CREATED: Doubt.NONE, Finding.MISSING: Doubt.LOST, Finding.REASSIGNED: state.doubt or Doubt.UNSURE}
     state = (state if told.is_leader else _hear_of(state, told.leader_epoch))._replace(
         told_epoch=told.leader_epoch,
+        wanted_epoch=state.wanted_epoch if told.leader_epoch == state.told_epoch else -1,
         guidance=told.guidance,
         unclean_epoch=max(state.unclean_epoch, told.guidance.unclean_epoch),
         doubt=found.get(told.finding, state.doubt),

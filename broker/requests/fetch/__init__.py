@@ -1,7 +1,7 @@
-"""The steps of Fetch, which the event loop runs for a turn's requests and the handler pool for a single one.
+"""The steps of Fetch that follow its handler, in their order.
 
-`wire` parses a request and encodes a response, and `admission` finds its reader and applies ACLs. The reader
-(`readers`) is one of `sessions` or of `connections`; it reads and waits as `broker/replication/waiting/reader.py`
-says. `responses` responds. `turn` chooses the requests that the event loop handles. The ids and the bounds of sessions
-are in `broker/requests/fetch_session_cache.py`.
+`asked` decodes a request, and `admission` finds its reader and applies ACLs. The reader (`readers`) is one of
+`sessions` or of `connections`, and keeps what is `wanted`. It reads (`reads`) and waits as `subscriptions` says.
+`responses` responds, and `old_consumers` has records converted first. The broker's context holds the ids and the
+bounds of sessions (`broker/requests/fetch_session_cache.py`).
 """

@@ -6,18 +6,17 @@ fetch: its reads, its wait and its encoding. They arrived together, so they have
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.replication.results import DEBUGGING_REPLICA_ID, FUTURE_REPLICA_ID, ClientMetadata
 from odradek.broker.requests.failures import fail_request
+from odradek.broker.requests.fetch.asked import FIRST_VERSION_WITH_TOPIC_IDS, Asked, Parsed
 from odradek.broker.requests.fetch.connections import ConnectionReader
 from odradek.broker.requests.fetch.readers import NO_TOPICS, ClientReader
 from odradek.broker.requests.fetch.responses import NO_SESSION, plain_call
 from odradek.broker.requests.fetch.sessions import Session, SessionReader
-from odradek.broker.requests.fetch.wire import Asked, Parsed
 from odradek.broker.requests.fetch_session_cache import FINAL_EPOCH, INITIAL_EPOCH
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
@@ -27,24 +26,27 @@ from odradek.network.protocol.messages.fetch import FetchResponse
 from odradek.network.server.requests.request import Request
 
 if TYPE_CHECKING:
-    from odradek.broker.cluster.metadata_cache import MetadataSnapshot
     from odradek.broker.requests.context import BrokerContext
 
 CONSUMER_METRICS = ("FetchConsumer", "Fetch")
 _FOLLOWER_METRICS = ("FetchFollower", "Fetch")
 _FETCH: Final = int(ApiKey.FETCH)
+_WITHOUT_SESSION: Final = INITIAL_EPOCH, FINAL_EPOCH
+_MAX_COMPARED: Final = 128
+"""Comparing sessions of more partitions costs more than a fetch for each."""
+
+Accepted = Sequence[tuple[Request, Parsed, Session | None]]
+"""Each request with the session that it names, if the cache has that."""
 
 
-def serve(
-    broker: BrokerContext, snapshot: MetadataSnapshot, requests: Sequence[tuple[Request, Parsed]], has_quotas: bool
-) -> None:
+def serve(broker: BrokerContext, requests: Accepted) -> None:
     """Respond to each request, now or after its wait. An exception fails only the requests that it concerns."""
-    checks, selects = not broker.authorizer.allows_everything, broker.replica_manager.selects_replicas
+    manager, snapshot, has_quotas = broker.replica_manager, broker.metadata_cache.snapshot, broker.quotas.is_active
+    checks, selects, names = not broker.authorizer.allows_everything, manager.selects_replicas, snapshot.topic_names
     began_ns = _now_ns(requests) if has_quotas else 0
-    equal = Counter([parsed[0] for _, parsed in requests]) if len(requests) > 1 else None
     readers: list[ClientReader] = []
     first_of: dict[tuple[Any, ...], ClientReader] = {}
-    for request, (asked, session_id, epoch) in requests:
+    for request, (asked, session_id, epoch), cached in requests:
         session = None
         try:
             is_follower, connection = asked.replica_id >= 0, request.connection
@@ -55,23 +57,22 @@ def serve(
                 connection.patience_ms = asked.max_wait_ms
                 broker.isolation.note_fetch(request, asked.replica_id, asked.max_wait_ms)
             if session_id or epoch != FINAL_EPOCH:
-                if isinstance(found := _session_of(broker, asked, session_id, epoch, snapshot), ErrorCode):
+                if type(found := _session_of(broker, asked, cached, epoch, names)) is ErrorCode:
                     request.dequeued_ns = request.dequeued_ns or began_ns
                     (call or plain_call(request, broker)).respond(FetchResponse(error_code=found))
                     continue
                 session = found
             limit = broker.fetch_max_bytes if call is None else min(broker.fetch_max_bytes, call.most_bytes())
             client = _client_of(request, asked) if selects else None
-            denied = _denied(broker, request, asked, session) if checks and not is_broker else NO_TOPICS
+            denied = _denied(broker, request, asked, session, names) if checks and not is_broker else NO_TOPICS
             member, key = (request, call, session or NO_SESSION), None
-            if equal is not None and not is_follower and equal[asked] > 1 and (session is None or session.is_small):
+            if asked.is_shared and not is_follower and (session is None or session.size <= _MAX_COMPARED):
                 key = asked, limit, client, denied, session and session.state()
                 if (first := first_of.get(key)) is not None:
                     first.members.append(member)
                     continue
-            reader = session or _reader_of(broker, request, asked)
-            reader.configure(asked, limit, client, is_broker)
-            reader.admit(snapshot, denied)
+            reader = session or _reader_of(broker, request, asked, names)
+            reader.admit(asked, limit, client, is_broker, snapshot, denied)
             reader.members = [member]
             readers.append(reader)
             if key is not None:
@@ -81,7 +82,7 @@ def serve(
                 session.give_up()
             fail_request(request, broker, error)
     share_ns = (_now_ns(requests) - began_ns) // len(requests) if has_quotas else None
-    is_apart = equal is not None and broker.replica_manager.disks.has_several
+    is_apart = len(requests) > 1 and manager.disks.has_several
     for reader in readers:
         if is_apart:  # a read that hangs then keeps no other waiting
             reader.members[0][0].continue_in_turn(partial(_start_apart, broker, reader, share_ns))
@@ -89,7 +90,7 @@ def serve(
             _start(reader, share_ns)
 
 
-def _reader_of(broker: BrokerContext, request: Request, asked: Asked) -> ClientReader:
+def _reader_of(broker: BrokerContext, request: Request, asked: Asked, names: Mapping[bytes, str]) -> ClientReader:
     """The connection closes what it keeps. Lock-free: it starts one request at a time."""
     kept = request.connection.repeated
     reader: ConnectionReader | None = kept.get(_FETCH)
@@ -98,7 +99,7 @@ def _reader_of(broker: BrokerContext, request: Request, asked: Asked) -> ClientR
         if request.is_gone:
             reader.close()
     try:
-        reader.apply(asked)
+        reader.apply(asked, names)
     except Exception as error:
         reader.fail(error)
         raise
@@ -106,27 +107,27 @@ def _reader_of(broker: BrokerContext, request: Request, asked: Asked) -> ClientR
 
 
 def _session_of(
-    broker: BrokerContext, asked: Asked, session_id: int, epoch: int, snapshot: MetadataSnapshot
-) -> SessionReader | ErrorCode | None:
-    """The session's reader, which has followed the request's changes. None for a request that ends its session."""
-    sessions, uses_topic_ids = broker.fetch_bounds.sessions, asked.version >= 13
+    broker: BrokerContext, asked: Asked, session: Session | None, epoch: int, names: Mapping[bytes, str]
+) -> Any:
+    """The session's reader, which has followed the request's changes; an `ErrorCode`; or None if the session ends."""
+    sessions, uses_topic_ids = broker.fetch_bounds.sessions, asked.version >= FIRST_VERSION_WITH_TOPIC_IDS
     reader: SessionReader | ErrorCode
-    if epoch in (INITIAL_EPOCH, FINAL_EPOCH):
-        sessions.remove(session_id)
+    if epoch in _WITHOUT_SESSION:
+        if session is not None:
+            sessions.remove(session.id)
         if epoch == FINAL_EPOCH:
             return None
         reader = SessionReader(broker, uses_topic_ids)
-        reader.apply(asked, snapshot.topic_names)
+        reader.apply(asked, names)
         return reader
-    session: Session | None = sessions.get(session_id)
     if session is None:
         return ErrorCode.FETCH_SESSION_ID_NOT_FOUND
-    if isinstance(reader := session.begin(epoch, uses_topic_ids), SessionReader):
-        reader.apply(asked, snapshot.topic_names)
+    if type(reader := session.begin(epoch, uses_topic_ids)) is SessionReader:
+        reader.apply(asked, names)
         if reader.size:
             sessions.note_use(session, reader.size)
         else:
-            sessions.remove(session_id)
+            sessions.remove(session.id)
     return reader
 
 
@@ -150,13 +151,16 @@ def _start_apart(broker: BrokerContext, reader: ClientReader, share_ns: int | No
     broker.action_queue.run()
 
 
-def _denied(broker: BrokerContext, request: Request, asked: Asked, session: SessionReader | None) -> frozenset[str]:
+def _denied(
+    broker: BrokerContext, request: Request, asked: Asked, session: SessionReader | None, names: Mapping[bytes, str]
+) -> frozenset[str]:
     """The topics that a client may not read. One that only claims to be a follower may read none."""
     if session is None:
-        names = [name for name, _, rows in asked.topics if rows]
+        by_id = asked.version >= FIRST_VERSION_WITH_TOPIC_IDS
+        named = [names.get(topic_id) if by_id else name for name, topic_id, rows in asked.topics if rows]
     else:
-        names = [topic.name for topic in session.topics.values() if topic.wanted]
-    topics = [name for name in dict.fromkeys(names) if name is not None]
+        named = [topic.name for topic in session.topics.values() if topic.wanted]
+    topics = [name for name in dict.fromkeys(named) if name is not None]
     if asked.replica_id >= 0:
         return frozenset(topics)
     if _is_repair(broker, request, asked):
@@ -176,8 +180,8 @@ def _is_repair(broker: BrokerContext, request: Request, asked: Asked) -> bool:
     return is_replica and _may_act_as_broker(broker, request, explicit=False)
 
 
-def _now_ns(requests: Sequence[tuple[Request, Parsed]]) -> int:
-    first, _ = requests[0]
+def _now_ns(requests: Accepted) -> int:
+    first, _, _ = requests[0]
     return first.responder.now_ns()
 
 

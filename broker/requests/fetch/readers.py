@@ -15,14 +15,18 @@ from odradek.broker.replication.results import (
     FetchPartitionData,
     LogReadResult,
 )
-from odradek.broker.replication.waiting.reader import Reader, Subscription
 from odradek.broker.requests.failures import fail_request
-from odradek.broker.requests.fetch.responses import Member, Responses
-from odradek.broker.requests.fetch.wire import Asked, settings_of
-from odradek.broker.requests.fetch_session_cache import PartitionKey
+from odradek.broker.requests.fetch.asked import Asked, settings_of
+from odradek.broker.requests.fetch.old_consumers import FIRST_VERSION_WITH_ZSTD, OldResponses
+from odradek.broker.requests.fetch.responses import FIRST_VERSION_OF_MAGIC_2, Member, Responses
+from odradek.broker.requests.fetch.subscriptions import Reader
+from odradek.broker.requests.fetch.wanted import Topic, Wanted
+from odradek.log.files.file_range import MemoryRange
 from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.codec.rows import Row
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.server.connections.outbox import read_cached
 
 if TYPE_CHECKING:
     from odradek.broker.cluster.metadata_cache import MetadataSnapshot
@@ -30,6 +34,13 @@ if TYPE_CHECKING:
 
 ANY_CLIENT = ClientMetadata("", "", "", "", "")
 NO_TOPICS: Final[frozenset[str]] = frozenset()
+MAX_COPIED_BYTES: Final = 64 << 10
+"""A partition's records up to this size are copied into a response: a `sendfile` takes four system calls."""
+_MAX_COPIES_BYTES: Final = 8 << 20
+"""Into all responses to one read together."""
+_CONSUMER_COPY_BYTES: Final = 128 << 10
+"""Into one response: about what a socket takes at once, so that a slow consumer's response does not lie in memory."""
+_FOLLOWER_COPY_BYTES: Final = 1 << 20
 _LOG_END, _HIGH_WATERMARK, _TXN_COMMITTED = FetchIsolation
 _new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
 
@@ -51,38 +62,6 @@ def params_of(asked: Asked, limit: int, client: ClientMetadata) -> FetchParams:
         min_bytes if min_bytes < max_bytes else max_bytes, max_bytes, isolation,
         None if is_follower or version < 11 else client,
     )  # fmt: skip
-
-
-class Topic:
-    """A reader's partitions of one topic. The name is None while its id is unknown."""
-
-    __slots__ = ("by_row", "id", "name", "readable", "standing", "wanted")
-
-    def __init__(self, name: str | None, topic_id: bytes) -> None:
-        self.name, self.id = name, topic_id
-        self.wanted: dict[int, Wanted] = {}
-        self.by_row: dict[bytes, Wanted] = {}
-        """Only a connection's reader uses it."""
-        self.standing: object = None
-        """What decided which of the partitions may be read."""
-        self.readable = 0
-
-
-class Wanted(Subscription):
-    """A subscription with what its requests ask for, and what its responses have said."""
-
-    __slots__ = ("data", "encoded", "high_watermark", "key", "log_start_offset", "result", "row", "topic")
-
-    data: FetchPartitionData
-    result: LogReadResult
-    """Of a connection's reader: the last result without records. `encoded` is its part of a response."""
-
-    def __init__(self, reader: ClientReader, rank: int, topic: Topic, number: int) -> None:
-        super().__init__(reader, rank)
-        self.topic = topic
-        self.key = _new(PartitionKey, (topic.name, topic.id, number))
-        self.high_watermark = self.log_start_offset = -1
-        self.row = self.encoded = b""
 
 
 class ClientReader(Reader[Wanted]):
@@ -112,18 +91,33 @@ class ClientReader(Reader[Wanted]):
     def all_wanted(self) -> Iterator[Wanted]:
         return (each for topic in list(self.topics.values()) for each in list(topic.wanted.values()))
 
-    def configure(self, asked: Asked, limit: int, client: ClientMetadata | None, is_broker: bool) -> None:
-        """Take over what holds for the whole request. Another identity may see other things, so all is read again.
+    def admit(
+        self,
+        asked: Asked,
+        limit: int,
+        client: ClientMetadata | None,
+        is_broker: bool,
+        snapshot: MetadataSnapshot,
+        denied: frozenset[str],
+    ) -> None:
+        """Take over what holds for the whole request, and decide which partitions may be read.
 
-        There is a `client` only if this broker has a replica selector.
+        There is a `client` only if this broker has a replica selector. The request has no permission for `denied`.
         """
-        given = settings_of(asked), limit, client, is_broker
-        if given == self._asked:
-            return
-        self._asked, self.is_broker = given, is_broker
+        if (given := (settings_of(asked), limit, client, is_broker)) != self._asked:
+            self._asked, self.is_broker = given, is_broker
+            self._configure(asked, limit, client, is_broker)
+        if (judged := (snapshot.layout_version, denied)) != self._judged:
+            self._judged = judged
+            self._judge(snapshot, denied)
+
+    def _configure(self, asked: Asked, limit: int, client: ClientMetadata | None, is_broker: bool) -> None:
+        """Another identity may see other things, so all is read again."""
         params = self.params = params_of(asked, limit, client or ANY_CLIENT)
-        self.responses = Responses(self.broker, params.version, params.replica_id, is_broker)
-        params.copy_bytes = 0 if self.responses.is_old else self.responses.copy_bytes
+        is_old = params.version < FIRST_VERSION_WITH_ZSTD and params.replica_id < 0
+        self.responses = (OldResponses if is_old else Responses)(self.broker, params, is_broker)
+        if params.version >= FIRST_VERSION_OF_MAGIC_2:  # a conversion takes ranges
+            params.copy_bytes = _FOLLOWER_COPY_BYTES if is_broker else _CONSUMER_COPY_BYTES
         # No selector sends a consumer without a rack to a follower. Without a leader epoch, nothing else would tell it
         # that the leader has changed, and a follower learns of a quiet partition's records half a second late.
         may_stray = client is None and not asked.rack_id and asked.replica_id == CONSUMER_REPLICA_ID
@@ -137,8 +131,10 @@ class ClientReader(Reader[Wanted]):
                 each.stop()
                 each.topic.standing = None
 
-    def put(self, topic: Topic, number: int, data: FetchPartitionData) -> Wanted:
+    def put(self, topic: Topic, row: Row) -> Wanted:
         """The request asks this of a partition."""
+        number, epoch, offset, last_epoch, start, most, _, _ = row
+        data = _new(FetchPartitionData, (topic.id, offset, start, most, epoch, last_epoch))
         if (wanted := topic.wanted.get(number)) is None:
             self.size += 1
             self.last_rank += 1
@@ -147,7 +143,7 @@ class ClientReader(Reader[Wanted]):
         elif wanted.entry is not None:
             wanted.entry = wanted.entry[0], data
             self.marked[wanted] = None
-        wanted.data = data
+        wanted.row, wanted.data = row, data
         return wanted
 
     def drop(self, wanted: Wanted) -> None:
@@ -158,12 +154,7 @@ class ClientReader(Reader[Wanted]):
         self.size -= 1
         self._judged = wanted.topic.standing = None
 
-    def admit(self, snapshot: MetadataSnapshot, denied: frozenset[str]) -> None:
-        """Decide which partitions may be read. `denied` are the topics that this request has no permission for."""
-        judged = snapshot.layout_version, denied
-        if judged == self._judged:
-            return
-        self._judged = judged
+    def _judge(self, snapshot: MetadataSnapshot, denied: frozenset[str]) -> None:
         widths: Counter[str] = Counter()
         for key, topic in list(self.topics.items()):
             if not topic.wanted:
@@ -191,17 +182,33 @@ class ClientReader(Reader[Wanted]):
                 topic.readable -= 1
             elif each.entry is None:
                 self.refused.pop(each, None)
-                each.entry, self.marked[each] = (_new(TopicPartition, (topic.name, number)), each.data), None
+                each.partition = _new(TopicPartition, (topic.name, number))
+                each.entry, self.marked[each] = (each.partition, each.data), None
 
     def respond(self) -> None:
+        """Records that are small and in the page cache become bytes. The others stay ranges until they are sent."""
         members, results, self.members = self.members, list(self.found.values()), []
+        room, has_ranges = self.params.copy_bytes, False
         try:
+            if len(members) > 1:
+                room = min(room, _MAX_COPIES_BYTES // len(members))
+            for result in results:
+                if not (size := result.size):
+                    continue
+                if size <= room and (type(result.records) is bytearray or _load(result)):
+                    room -= size
+                    continue
+                if type(result.records) is bytearray:
+                    result.records = MemoryRange([(memoryview(result.records), None)])
+                has_ranges = True
             self.respond_to(members)
         except Exception as error:
+            has_ranges = True
             self._fail(members, error)
-        for result in results:
-            if result.size:
-                result.release()
+        if has_ranges or self.found:  # what a quota has withheld is not kept either
+            for result in results:
+                if result.size:
+                    result.release()
 
     def respond_to(self, members: list[Member]) -> None:
         raise NotImplementedError
@@ -238,3 +245,13 @@ class ClientReader(Reader[Wanted]):
         for topic in list(self.topics.values()):
             topic.wanted, topic.by_row = {}, {}
         self.topics, self.refused = {}, {}
+
+
+def _load(result: LogReadResult) -> bool:
+    """Replace a range by its bytes, unless it is large or the read would wait for a disk."""
+    records = result.records
+    if result.size > MAX_COPIED_BYTES or (data := read_cached(records.fd, records.position, result.size)) is None:
+        return False
+    result.records = data
+    records.release()
+    return True

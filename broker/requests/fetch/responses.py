@@ -1,54 +1,37 @@
-"""From the results of a read to the responses of the Fetch requests that share it: sessions, conversion and quotas."""
+"""From the results of a read to the responses of the Fetch requests that share it: sessions, quotas and rows."""
 
 from __future__ import annotations
 
-import logging
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from collections.abc import Mapping, Sequence
+from operator import attrgetter
+from struct import Struct
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
-from odradek.broker.replication.leader.fetch_reads import BeyondTheEnd
-from odradek.broker.replication.results import EpochEndOffset as Divergence
-from odradek.broker.replication.results import FetchEntry, LogReadResult
+from odradek.broker.replication.results import FetchParams, LogReadResult
 from odradek.broker.requests.checks.leader_hints import current_leader, endpoints
 from odradek.broker.requests.failures import fail_request
-from odradek.broker.requests.fetch.old_consumers import FIRST_VERSION_WITH_ZSTD, convert_answer, to_convert, withhold
-from odradek.broker.requests.fetch.wire import FIRST_ENCODED_VERSION, Frame, Outcome, encode_topics, frame_start
+from odradek.broker.requests.fetch.reads import BeyondTheEnd
+from odradek.broker.requests.fetch.wanted import Topic, Wanted
 from odradek.broker.requests.fetch_session_cache import INVALID_SESSION_ID
+from odradek.broker.requests.gates.isolation import wait_to_read
 from odradek.broker.requests.registry import Call
-from odradek.log.files.file_range import LogFileRange, MemoryRange
-from odradek.log.partition.down_conversion import Convert
-from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.codec.rows import PartlyEncoded, Row, element_encoder
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.file_range import is_file_range
-from odradek.network.protocol.messages.fetch import (
-    AbortedTransaction,
-    EpochEndOffset,
-    FetchableTopicResponse,
-    FetchResponse,
-    LeaderIdAndEpoch,
-    NodeEndpoint,
-    PartitionData,
-)
-from odradek.network.server.requests.request import SEND, Request
+from odradek.network.protocol.messages.fetch import FetchResponse, PartitionData
+from odradek.network.server.requests.request import Request
 
 if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
 
-logger = logging.getLogger("broker.api.fetch")
-
-MAX_COPIES_BYTES: Final = 8 << 20
-"""Records that are copied into all responses to one read together."""
-_CONSUMER_COPY_BYTES: Final = 128 << 10
-"""Into one response: about what a socket takes at once, so that a slow consumer's response does not lie in memory."""
-_FOLLOWER_COPY_BYTES: Final = 1 << 20
+FIRST_VERSION_OF_MAGIC_2: Final = 4
 # About what a response has beside records.
 _RESPONSE_BYTES, _PARTITION_BYTES = 40, 50
-_REFUSED_PAUSE_MS: Final = 100
-"""A consumer without its records would ask at once, again and again."""
+_START, _FLEXIBLE_START = Struct(">ii6xi"), Struct(">ii7xi")  # size, correlation id and session id
 _NONE: Final = ErrorCode.NONE
-_new: Final = tuple.__new__
+_ABORTED: Final = attrgetter("producer_id", "first_offset")
 _LEADER_HINT_ERRORS: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
+Outcome = tuple[Wanted, LogReadResult]
 Settled = tuple[ErrorCode, int, Sequence[Outcome]]
 """The top-level error, the session id, and what to send."""
 
@@ -82,70 +65,73 @@ Member = tuple[Request, Call[Any] | None, Session]
 """One of the requests that share a fetch. It has no call unless a quota may apply."""
 
 
+class Layout(NamedTuple):
+    """A response that has more partitions than outcomes."""
+
+    runs: list[tuple[Topic, int]]
+    """Each topic, and how many of the `encoded` belong to it."""
+    encoded: list[Any]
+    places: Mapping[Wanted, int]
+    """Which of them each outcome replaces."""
+
+
 class Responses:
     """Responds to the fetches of one reader. `exempt` is a broker of the cluster."""
 
-    __slots__ = ("_broker", "copy_bytes", "exempt", "is_old", "replica_id", "version")
+    __slots__ = ("_broker", "_frame", "exempt", "replica_id", "version")
 
-    def __init__(self, broker: BrokerContext, version: int, replica_id: int, exempt: bool) -> None:
-        self._broker = broker
-        self.version = version
-        self.replica_id = replica_id
-        self.exempt = exempt
-        self.copy_bytes = _FOLLOWER_COPY_BYTES if exempt else _CONSUMER_COPY_BYTES
-        self.is_old = version < FIRST_VERSION_WITH_ZSTD and replica_id < 0
+    is_old = False
+
+    def __init__(self, broker: BrokerContext, params: FetchParams, exempt: bool) -> None:
+        self._broker, self.version, self.replica_id, self.exempt = broker, params.version, params.replica_id, exempt
+        self._frame = FetchResponse.frame_rows[params.version]
 
     def respond(
         self,
         members: Sequence[Member],
-        outcomes: list[Any],
+        outcomes: list[Outcome],
         width: int,
-        frame: Frame | None = None,
-        entries: Sequence[FetchEntry | None] = (),
+        layout: Layout | None = None,
+        pause_ms: int = 0,
     ) -> None:
         """From any thread. The fetch has `width` partitions. What is sent has its own ranges of the records.
 
-        The members are in the same state, so those that get a plain frame get the same one, and together. A conversion
-        needs the outcomes' `entries`, because their reader may have ended, or begun its next fetch.
+        The members are in the same state, so one frame without errors or ranges serves them all.
         """
         requests: list[Request] = []
-        frames: list[bytes] = []
-        body, version, copy_bytes = None, self.version, min(self.copy_bytes, MAX_COPIES_BYTES // (len(members) or 1))
-        for member in members:
-            request, call, session = member
+        frames: list[list[Any]] = []
+        for request, call, session in members:
             try:
-                own = outcomes.copy() if self.is_old else outcomes
-                if self.is_old and self._converts(member, own, entries, width):
+                if call is not None and self._is_withheld(call, session, outcomes, width):
                     continue
-                if call is not None and self._is_withheld(call, session, own, width):
+                error, session_id, sent = session.settle(outcomes)
+                if frames and not error:
+                    frames.append([self._readdressed(frames[0][0], request.header.correlation_id, session_id)])
+                    requests.append(request)
                     continue
-                error, session_id, sent = session.settle(own)
-                if error or body is None:
-                    is_plain = not error and version >= FIRST_ENCODED_VERSION
-                    if (parts := encode_topics(version, sent, copy_bytes, frame) if is_plain else None) is None:
-                        self._send_message(call or plain_call(request, self._broker), error, session_id, sent)
-                        continue
-                    if len(parts) > 1:
-                        self._send_ranges(request, session_id, sent, frame, parts)
-                        continue
-                    body, reported = parts[0], sent
-                frames.append(frame_start(version, len(body), request.header.correlation_id, session_id) + body)
-                requests.append(request)
+                topics, errors = self._rows(request, sent, layout)
+                if errors and self._is_in_doubt(request, sent):
+                    continue
+                nodes = self._leaders_in(request, topics) if errors and self.version >= 16 else ()
+                parts = self._frame(request.header.correlation_id, (pause_ms, error, session_id, topics, nodes))
+                codes = error, *errors, *(0,) * ((width if layout else len(sent)) - len(errors))
+                if pause_ms:
+                    request.start_throttle(pause_ms)
+                if error or errors or len(parts) > 1:
+                    self._send([request], [parts], sent, codes)
+                else:
+                    requests, frames, shared = [request], [parts], (sent, codes)
             except Exception as failure:
                 fail_request(request, self._broker, failure)
         if requests:
-            self._send_frames(requests, frames, reported, frame)
+            self._send(requests, frames, *shared)
 
-    def _send_frames(
-        self, requests: list[Request], frames: list[bytes], sent: Sequence[Outcome], frame: Frame | None
-    ) -> None:
-        try:
-            self._count(sent, len(requests))
-        except Exception as error:
-            for request in requests:
-                fail_request(request, self._broker, error)
-        else:
-            requests[0].responder.respond_group(requests, frames, _codes(sent, frame))
+    def _readdressed(self, frame: bytes, correlation_id: int, session_id: int) -> bytes:
+        """The same response for another request. Its throttle time and error are 0."""
+        if self.version < 7:
+            return frame[:4] + correlation_id.to_bytes(4, signed=True) + frame[8:]
+        start = _START if self.version < FetchResponse.FLEXIBLE_VERSION else _FLEXIBLE_START
+        return start.pack(len(frame) - 4, correlation_id, session_id) + frame[start.size :]
 
     def _is_withheld(self, call: Call[Any], session: Session, outcomes: list[Outcome], width: int) -> bool:
         """Whether a consumer got an empty response because of its quota. Its session is not settled then, and so loses
@@ -159,179 +145,92 @@ class Responses:
         call.respond(FetchResponse(session_id=session.give_up()))
         return True
 
-    def _send_ranges(
-        self, request: Request, session_id: int, sent: Sequence[Outcome], frame: Frame | None, parts: list[Any]
-    ) -> None:
-        parts[0] = frame_start(self.version, sum(map(len, parts)), request.header.correlation_id, session_id) + parts[0]
-        self._count(sent, 1)
-        request.dequeued_ns = request.dequeued_ns or request.received_ns
-        request.response_ready_ns, request.error_codes = request.responder.now_ns(), _codes(sent, frame)
-        request.responder.respond(request, SEND, parts)
-
-    def _count(self, sent: Sequence[Outcome], times: int) -> None:
-        manager = self._broker.replica_manager
-        sizes = [(_new(TopicPartition, named.key[::2]), result.size) for named, result in sent if result.size]
-        if self.replica_id < 0:
-            for tp, size in sizes:
-                manager.metrics.sent(tp[0], size * times)
-        elif sizes:
-            manager.traffic.sent_together(self.replica_id, sizes)
-
-    def _send_message(
-        self, call: Call[Any], error: ErrorCode, session_id: int, sent: Sequence[Outcome], pause_ms: int = 0
-    ) -> None:
-        isolation = self._broker.isolation
-        if any(type(each) is BeyondTheEnd and isolation.doubts_offsets(each.partition) for _, each in sent):
-            isolation.hold_read(call.raw)  # a session has moved on, so its consumer will be told to start a new one
-            return
-        response = FetchResponse(error_code=error, session_id=session_id, responses=[])
-        topics, leaders = response.responses, set()
-        for cached, result in sent:
-            name, topic_id, number = cached.key
-            tp = TopicPartition(name or "", number)
-            if not topics or (topics[-1].topic_id != topic_id if self.version >= 13 else topics[-1].topic != tp.topic):
-                topics.append(FetchableTopicResponse(topic=tp.topic, topic_id=topic_id, partitions=[]))
-            answer = _with_own_range(partition_answer(tp, result))
-            topics[-1].partitions.append(answer)
-            if result.error is ErrorCode.KAFKA_STORAGE_ERROR and self.version <= 5:
-                answer.error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER
-            elif result.error in _LEADER_HINT_ERRORS and self.version >= 16:
-                answer.current_leader = current_leader(call, tp, LeaderIdAndEpoch)
-                leaders.add(answer.current_leader.leader_id)
-        if leaders:
-            response.node_endpoints = endpoints(call, leaders - {-1}, NodeEndpoint)
-        if pause_ms:
-            response.throttle_time_ms = pause_ms
-            call.pause(pause_ms)
-        self._count(sent, 1)
-        call.respond(response)
-
-    # -- consumers of old versions -------------------------------------------------------------------------------
-
-    def _converts(
-        self, member: Member, outcomes: list[Outcome], entries: Sequence[FetchEntry | None], width: int
-    ) -> bool:
-        """Replace what the consumer cannot have by errors. True if the response follows a conversion of records."""
-        (request, quota_call, session), manager = member, self._broker.replica_manager
-        answers: dict[int, PartitionData] = {}
-        unconverted = []
-        for index, ((cached, result), entry) in enumerate(zip(outcomes, entries, strict=True)):
-            if entry is None or result.error:
-                continue
-            tp, wanted = entry
-            answer = answers[index] = _with_own_range(partition_answer(tp, result))
-            each = to_convert(
-                answer, tp, self.version, wanted.fetch_offset, manager,
-                lambda cure, topic=tp.topic: _report_too_old(request, self._broker, topic, cure),  # type: ignore[misc]
+    def _rows(self, request: Request, sent: Sequence[Outcome], layout: Layout | None) -> tuple[list[Row], list[int]]:
+        """The rows of the topics, and the errors of their partitions."""
+        topics: list[Row] = []
+        errors: list[int] = []
+        last = None
+        for each, result in sent:
+            records, error, leader = result.records, result.error, None
+            if not result.size:
+                records = b""
+            elif type(records) is not bytearray:
+                records = records.slice(result.size)
+            if error:
+                error, leader = self._refusal(request, each, error)
+                errors.append(error)
+            aborted = result.aborted_transactions
+            row = (
+                each.key[2], error, result.high_watermark, result.last_stable_offset, result.log_start_offset,
+                result.diverging_epoch, leader, None, list(map(_ABORTED, aborted)) if aborted else (),
+                result.preferred_read_replica, records,
             )  # fmt: skip
-            if each is not None:
-                unconverted.append(each)
-            elif answer.error_code:
-                outcomes[index] = cached, result_of(answer)
-        if not unconverted:
-            _release(answers)
+            if layout is not None:
+                layout.encoded[layout.places[each]] = row
+            elif each.topic is last:
+                topics[-1][2].append(row)
+            else:
+                last = each.topic
+                topics.append((last.name, last.id, [row]))
+        if layout is not None:
+            at = 0
+            for topic, count in layout.runs:
+                topics.append((topic.name, topic.id, PartlyEncoded(layout.encoded[at : at + count])))
+                at += count
+        return topics, errors
+
+    def _refusal(self, request: Request, wanted: Wanted, error: ErrorCode) -> tuple[ErrorCode, Row | None]:
+        """The error as this version knows it, and the partition's leader if the client should go there (KIP-951)."""
+        if error is ErrorCode.KAFKA_STORAGE_ERROR and self.version <= 5:
+            return ErrorCode.NOT_LEADER_OR_FOLLOWER, None
+        if error not in _LEADER_HINT_ERRORS or self.version < 16:
+            return error, None
+        return error, current_leader(plain_call(request, self._broker), wanted.partition, _row) or None
+
+    def _leaders_in(self, request: Request, topics: list[Row]) -> Sequence[Row]:
+        leaders = {row[6][0] for _, _, rows in topics for row in rows if type(row) is tuple and row[6]}
+        return endpoints(plain_call(request, self._broker), leaders, _row)
+
+    def _is_in_doubt(self, request: Request, sent: Sequence[Outcome]) -> bool:
+        """Whether the request is held, because it asks for an offset that a newer leader may have."""
+        beyond = [each.partition for _, each in sent if type(each) is BeyondTheEnd]
+        if not beyond or (wait := wait_to_read(self._broker, request, beyond)) is None:
             return False
-        call = quota_call or plain_call(request, self._broker)
-
-        def respond(pause_ms: int = 0) -> None:
-            for index, answer in answers.items():
-                outcomes[index] = outcomes[index][0], result_of(answer)
-            if not call.has_quotas or not self._is_withheld(call, session, outcomes, width):
-                self._send_message(call, *session.settle(outcomes), pause_ms)
-            _release(answers)
-
-        def give_up(_: Exception | None = None) -> None:
-            _release(answers)
-            if not call.answered:
-                session.give_up()
-                call.close_connection()
-
-        def job(convert: Convert) -> None:
-            for each in unconverted:
-                if call.is_gone:
-                    give_up()
-                    return
-                request.converted(convert_answer(each, convert, manager))
-            respond()
-
-        if not self._broker.run_conversion(job, give_up):  # too many wait for a conversion
-            for each in unconverted:
-                withhold(each)
-            respond(_REFUSED_PAUSE_MS)
+        wait.park(request)  # a session has moved on, so its consumer will be told to start a new one
         return True
 
+    def _send(
+        self, requests: list[Request], frames: list[list[Any]], sent: Sequence[Outcome], codes: tuple[int, ...]
+    ) -> None:
+        manager, sizes = self._broker.replica_manager, []
+        try:
+            for each, result in sent:
+                if result.size:
+                    sizes.append((each.partition, result.size))
+            if self.replica_id < 0:
+                for (topic, _), size in sizes:
+                    manager.metrics.sent(topic, size * len(requests))
+            elif sizes:
+                manager.traffic.sent_together(self.replica_id, sizes)
+        except Exception as failure:
+            for request in requests:
+                fail_request(request, self._broker, failure)
+        else:
+            requests[0].responder.send(requests, frames, codes)
 
-def _codes(sent: Sequence[Outcome], frame: Frame | None) -> tuple[int, ...]:
-    """The error codes of an encoded response, for the metrics."""
-    return (0,) * (1 + len(sent if frame is None else frame.pieces))
+
+def encode_empty(version: int, wanted: Wanted, result: LogReadResult) -> bytes:
+    """A partition's part of a response, while its reader is at the end."""
+    offsets = result.high_watermark, result.last_stable_offset, result.log_start_offset
+    return element_encoder(FetchResponse, PartitionData, version)(
+        (wanted.key[2], _NONE, *offsets, None, None, None, (), -1, b"")
+    )
 
 
-def result_of(answer: PartitionData) -> LogReadResult:
-    """The result that a response's partition reports. Its records may be bytes, which need no release."""
-    diverging = answer.diverging_epoch
-    result = LogReadResult(
-        ErrorCode.of(answer.error_code), None, None, answer.high_watermark, answer.last_stable_offset,
-        answer.log_start_offset, answer.aborted_transactions,
-        Divergence(diverging.epoch, diverging.end_offset) if diverging.epoch >= 0 else None,
-        answer.preferred_read_replica,
-    )  # fmt: skip
-    if answer.records is not None:
-        result.records, result.size = answer.records, len_of(answer.records)
-    return result
-
-
-def len_of(records: object) -> int:
-    size = getattr(records, "size", None)
-    return size if isinstance(size, int) else len(records)  # type: ignore[arg-type]
+def _row(**fields: Any) -> Row:
+    return tuple(fields.values())
 
 
 def plain_call(request: Request, broker: BrokerContext) -> Call[Any]:
     """A call without quotas, to respond with a message. It does not have the decoded request."""
-    request.dequeued_ns = request.dequeued_ns or request.received_ns
     return Call(request, None, broker)
-
-
-def partition_answer(tp: TopicPartition, result: LogReadResult) -> PartitionData:
-    """A read's result as the protocol has it; it refers to the result's records."""
-    answer = PartitionData(
-        partition_index=tp.partition,
-        error_code=result.error,
-        high_watermark=result.high_watermark,
-        last_stable_offset=result.last_stable_offset,
-        log_start_offset=result.log_start_offset,
-        preferred_read_replica=result.preferred_read_replica,
-        records=b"" if result.records is None else result.records,
-    )
-    if result.aborted_transactions is not None:
-        answer.aborted_transactions = [
-            AbortedTransaction(producer_id=aborted.producer_id, first_offset=aborted.first_offset)
-            for aborted in result.aborted_transactions
-        ]
-    if result.diverging_epoch is not None:
-        answer.diverging_epoch = EpochEndOffset(
-            epoch=result.diverging_epoch.epoch, end_offset=result.diverging_epoch.end_offset
-        )
-    return answer
-
-
-def _with_own_range(answer: PartitionData) -> PartitionData:
-    records: Any = answer.records
-    if is_file_range(records):
-        answer.records = records.slice(records.size) if records.size else b""
-    return answer
-
-
-def _release(answers: dict[int, PartitionData]) -> None:
-    for answer in answers.values():
-        if isinstance(answer.records, (LogFileRange, MemoryRange)):
-            answer.records.release()
-
-
-def _report_too_old(request: Request, broker: BrokerContext, topic: str, cure: str) -> None:
-    """A consumer that cannot read a topic sees an error, and often shows none; the log says why."""
-    client, host, version = request.header.client_id, request.connection.client_host, request.header.api_version
-    if broker.client_faults.is_new((host, client, topic), version):
-        logger.warning(
-            "a client is too old: %r at %s cannot read topic %s with Fetch version %d; update the client, or %s",
-            client, host, topic, version, cure,
-        )  # fmt: skip

@@ -9,11 +9,11 @@ from itertools import chain
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
-from odradek.broker.replication.results import FetchPartitionData, LogReadResult
-from odradek.broker.requests.fetch.readers import ClientReader, Topic, Wanted
+from odradek.broker.replication.results import LogReadResult
+from odradek.broker.requests.fetch.asked import Asked
+from odradek.broker.requests.fetch.readers import ClientReader
 from odradek.broker.requests.fetch.responses import Member, Settled
-from odradek.broker.requests.fetch.rows import ROW_VERSION, unpack
-from odradek.broker.requests.fetch.wire import Asked
+from odradek.broker.requests.fetch.wanted import Topic, Wanted
 from odradek.broker.requests.fetch_session_cache import INVALID_SESSION_ID, SessionCache, next_epoch
 from odradek.network.protocol.errors import ErrorCode
 
@@ -21,11 +21,9 @@ if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
 
 _NONE: Final = ErrorCode.NONE
-_MAX_COMPARED: Final = 128
 _STATE: Final = attrgetter("key", "data", "high_watermark", "log_start_offset")
 _WANTED: Final = attrgetter("wanted")
 _RANK: Final = attrgetter("rank")
-_new: Final = tuple.__new__
 
 
 class Session:
@@ -39,7 +37,6 @@ class Session:
         self.privileged, self.cached_size = reader.is_broker, reader.size
         self.reader, reader.session_id = reader, session_id
 
-    @property
     def cost(self) -> int:
         """The partitions that its next fetch has to look at. A client's topics are authorized too."""
         reader = self.reader
@@ -81,25 +78,29 @@ class SessionReader(ClientReader):
         copy = SessionReader(self.broker, self.uses_topic_ids)
         copy.session_id = self.session_id
         for each in sorted(self.all_wanted(), key=_RANK):
-            copy.put(copy._topic(each.topic.name, each.topic.id), each.key.partition, each.data)
+            copy.put(copy._topic(each.topic.name, each.topic.id), each.row)
         self._is_overtaken = True
         self.close()
         return copy
 
     def apply(self, asked: Asked, names: Mapping[bytes, str]) -> None:
         """Follow a request. `names` may now have a topic whose id was unknown."""
-        is_old, is_follower = asked.version < ROW_VERSION, asked.replica_id >= 0
+        by_id, is_follower = self.uses_topic_ids, asked.replica_id >= 0
         for name, topic_id, rows in asked.topics:
             if not rows:
                 continue
-            topic = self.topics.get(topic_id if self.uses_topic_ids else name) or self._topic(name, topic_id)
-            for number, epoch, offset, last_epoch, start, most in unpack(rows, is_old):
-                if is_follower and (known := topic.wanted.get(number)) and known.data[4] != epoch:
-                    known.high_watermark = -1  # a follower discards a response to a request of its former epoch
-                self.put(topic, number, _new(FetchPartitionData, (topic_id, offset, start, most, epoch, last_epoch)))
-        for name, topic_id, number in asked.forgotten if self.session_id else ():
-            if (of := self.topics.get(topic_id if self.uses_topic_ids else name)) and number in of.wanted:
-                self.drop(of.wanted[number])
+            if (topic := self.topics.get(topic_id if by_id else name)) is None:
+                topic = self._topic(names.get(topic_id) if by_id else name, topic_id)
+            for row in rows:
+                if is_follower and (known := topic.wanted.get(row[0])) and known.row[1] != row[1]:
+                    known.high_watermark = -1  # a follower discards a response to a request of its former leader epoch
+                self.put(topic, row)
+        if asked.forgotten and self.session_id:
+            for name, topic_id, numbers in asked.forgotten:
+                of = self.topics.get(topic_id if by_id else name)
+                for number in numbers:
+                    if of is not None and number in of.wanted:
+                        self.drop(of.wanted[number])
         if self._has_unnamed:
             self._resolve(names)
 
@@ -116,11 +117,6 @@ class SessionReader(ClientReader):
                     each.key = each.key._replace(topic=name)
         self._has_unnamed = any(topic.name is None for topic in unnamed)
 
-    @property
-    def is_small(self) -> bool:
-        """Beyond this, comparing its `state` costs more than a fetch of its own."""
-        return self.size <= _MAX_COMPARED
-
     def state(self) -> tuple[Any, ...]:
         """Sessions with equal states get the same response to the same request."""
         wanted = chain.from_iterable(map(dict.values, map(_WANTED, self.topics.values())))
@@ -132,8 +128,7 @@ class SessionReader(ClientReader):
             outcomes.sort(key=_rank)
         if self.refused:
             outcomes[:0] = sorted(self.refused.items(), key=_rank)
-        entries = [each.entry for each, _ in outcomes] if self.responses.is_old else ()
-        self.responses.respond(members, outcomes, self.size, None, entries)
+        self.responses.respond(members, outcomes, self.size)
 
     def count_named(self, outcomes: Sequence[tuple[Wanted, LogReadResult]], width: int) -> int:
         if not self.session_id:

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import sys
 import threading
-from collections import deque
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
 from odradek.broker.coordinators.groups.group import Group
+from odradek.broker.requests.failures import fail_call
+from odradek.broker.requests.parking import NO_DEADLINE_MS, Cause, Parking, Tests, Wait
 from odradek.broker.requests.registry import Call
 from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.server.requests.request import Request
 from odradek.timer.timer import CallTask, Timer
 
@@ -29,26 +31,33 @@ _INVITED: Final = 2
 
 
 class _Line:
+    """Each parked request has a number, and waits until that is called."""
+
     def __init__(self, served: Callable[[], Group | None]) -> None:
         self.served = served
-        self.waiting: deque[Request] = deque()
+        self.issued = self.called = 0
         self.invited: set[Request] = set()
         """Dispatched again since the group was last found busy. Only these may pass the others."""
 
+    def let_in(self, request: Request, lasting: Tests) -> None:
+        self.invited.add(request)
+        request.dispatch_again()
+
 
 class GroupGate:
-    """Thread-safe. A connection sends nothing else while its request waits, which bounds their number.
+    """Decides the order in which the requests for a busy group leave the parking. It is thread-safe.
 
     Each request that gets through invites two more. If all came at once, the first to find the group busy would send
     the rest back, over and over.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, parking: Parking) -> None:
+        self._parking = parking
         self._lock = threading.Lock()
         self._lines: dict[Group, _Line] = {}
 
     def takes(self, call: Call[Any]) -> bool:
-        """Whether the call waits, and will be dispatched again."""
+        """Whether the call has been refused, or waits."""
         coordinator, request = call.broker.group_coordinator, call.request
         group_id = request.group_id or next((each.group_id for each in getattr(request, "groups", ())), "")
         partition = coordinator.partition_for(group_id)
@@ -65,12 +74,17 @@ class GroupGate:
             return False
         if call.header.api_key == ApiKey.HEARTBEAT and call.broker.replica_manager.disks.holds_up(group.lock):
             return False  # a write hangs with the lock, and the handler can do without that
+        if not self._parking.has_room(call.raw, Cause.BUSY_GROUP):
+            fail_call(call, ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE))
+            return True
         with self._lock:
             is_first = group not in self._lines
             line = self._lines.setdefault(group, _Line(partial(coordinator.owned.served, partition, group_id)))
-            line.waiting.append(call.raw)
+            number = line.issued = line.issued + 1
             if may_try:
                 line.invited.clear()
+        until = {(line, number): lambda: line.called >= number}
+        Wait(self._parking, Cause.BUSY_GROUP, until, NO_DEADLINE_MS, line.let_in).park(call.raw)
         if is_first:
             self._check(coordinator.timer, group, line, 0)
         return True
@@ -88,12 +102,12 @@ class GroupGate:
 
     def _invite(self, group: Group, line: _Line, most: int) -> None:
         with self._lock:
-            invited = [line.waiting.popleft() for _ in range(min(most, len(line.waiting)))]
-            line.invited.update(invited)
-            if invited and not line.waiting:
+            numbers = range(line.called + 1, line.issued + 1)[:most]
+            line.called += len(numbers)
+            if numbers and line.called == line.issued:
                 del self._lines[group]
-        for request in invited:
-            request.dispatch_again()
+        for number in numbers:
+            self._parking.wake((line, number))
 
 
 def _is_free(group: Group, timeout_ms: int) -> bool:

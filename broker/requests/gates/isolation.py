@@ -1,5 +1,10 @@
-"""What an isolated broker does with requests: see `broker/replication/leader/isolation.py`.
+"""All that a broker does with requests when it may have been replaced. `replication/leader/isolation.py` judges that.
 
+While it is in doubt, a request waits for a sign if it would write (`wait_to_write`), or if its response could send a
+client back to an earlier offset (`wait_to_read`). Those responses are OffsetFetch and FindCoordinator for a coordinator
+on this broker, and OFFSET_OUT_OF_RANGE beyond the end of a log. If no sign comes in time, the connection is closed.
+
+Once it is isolated, it closes connections at once, also those whose requests wait already (`fetch/isolation.py`).
 A client looks for another leader or coordinator when its connection closes. An error would not do, since the client
 could then have a later write accepted on the same connection, or ask this broker again and again.
 
@@ -10,29 +15,30 @@ could then have a later write accepted on the same connection, or ask this broke
 | of a share consumer                           | always                                                  |
 | a consumer's Fetch of a replicated partition  | if it waits, and only after its own response            |
 
-Three responses would make a client go back to an earlier offset, if the broker has been replaced. They need a recent
-sign even before it is isolated: OffsetFetch and FindCoordinator for a coordinator on this broker
-(`holds_for_coordinators`), and OFFSET_OUT_OF_RANGE beyond the end of a log (`fetch/responses.py`).
-
 All others are served, so that the last broker of a cluster can still be read.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from functools import partial
+from collections.abc import Iterable
 from typing import Any, Final
 
+from odradek.broker.replication.partition import Partition
+from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.fetch.readers import ClientReader
-from odradek.broker.requests.gates.used_partitions import Named, of_transaction, of_writing_group, produced
+from odradek.broker.requests.gates.used_partitions import Named, has_many, of_transaction, of_writing_group, produced
+from odradek.broker.requests.parking import NO_DEADLINE_MS, Cause, Tests, Wait
 from odradek.broker.requests.registry import Call
+from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.controller.topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.server.requests.request import Request
 
-Picks = Callable[[Request], bool]
+OFFSET_WAIT_MS: Final = 900
+"""A request for offsets waits at most this long for a sign, so that its client hears within a second."""
+_MS: Final = 1_000_000
 
 
 def _acknowledged(call: Call[Any]) -> Iterable[TopicPartition]:
@@ -50,13 +56,56 @@ _NAMED: Final[dict[int, Named]] = {
 _OF_SHARES: Final = ApiKey.SHARE_FETCH, ApiKey.SHARE_ACKNOWLEDGE
 
 
+def _fetched_groups(call: Call[Any]) -> Iterable[TopicPartition]:
+    """Version 0 of OffsetFetch reads ZooKeeper."""
+    groups = call.request.groups if has_many(call) else [call.request] if call.version else []
+    return _coordinators(call, ResourceType.GROUP, (each.group_id for each in groups))
+
+
+def _sought_coordinators(call: Call[Any]) -> Iterable[TopicPartition]:
+    """Those for which the response to FindCoordinator would name this broker."""
+    request, broker = call.request, call.broker
+    if (kind := {0: ResourceType.GROUP, 1: ResourceType.TRANSACTIONAL_ID}.get(request.key_type)) is not None:
+        for tp in _coordinators(call, kind, request.coordinator_keys if call.version >= 4 else [request.key]):
+            if (known := broker.metadata_cache.partition_state(*tp)) is not None and known.leader == broker.broker_id:
+                yield tp
+
+
+def _coordinators(call: Call[Any], kind: ResourceType, names: Iterable[str]) -> Iterable[TopicPartition]:
+    """Of the groups or transactional ids that the caller may describe."""
+    for name in (each for each in names if may(call, Operation.DESCRIBE, kind, each, explicit=False)):
+        if kind is ResourceType.GROUP:
+            yield TopicPartition(OFFSETS_TOPIC, call.broker.group_coordinator.partition_for(name))
+        else:
+            yield TopicPartition(TRANSACTION_TOPIC, call.broker.txn_coordinator.store.partition_of(name))
+
+
+_READ: Final[dict[int, Named]] = {ApiKey.OFFSET_FETCH: _fetched_groups, ApiKey.FIND_COORDINATOR: _sought_coordinators}
+
+
+def takes(call: Call[Any]) -> bool:
+    """Whether the call has closed its connection, or waits."""
+    broker, request = call.broker, call.raw
+    if is_turned_away(broker, request):
+        request.close_connection()
+        return True
+    if (named := _READ.get(call.header.api_key)) is None or not broker.isolation.is_watching:
+        return False
+    led = filter(broker.isolation.concerns, map(broker.replica_manager.partitions.get, named(call)))
+    if wait := wait_to_read(broker, request, led):
+        wait.park(request)
+    return wait is not None
+
+
 def is_turned_away(broker: BrokerContext, request: Request) -> bool:
     """Whether the request has to close its connection."""
-    manager, key = broker.replica_manager, request.header.api_key
     if not broker.isolation.is_isolated:
         return False
+    manager, key = broker.replica_manager, request.header.api_key
     if (named := _NAMED.get(key)) is None:
         return key in _OF_SHARES
+    if not request.frame:  # a Produce request that awaits its replicas has kept only its routes
+        return any(broker.isolation.concerns(manager.partitions.get(route.tp)) for route in request.parsed)
     try:
         call = Call(request, request.message, broker)
     except ProtocolError:  # the dispatcher refuses it
@@ -64,32 +113,35 @@ def is_turned_away(broker: BrokerContext, request: Request) -> bool:
     return any(broker.isolation.concerns(manager.partitions.get(tp)) for tp in named(call))
 
 
-def holds_for_coordinators(call: Call[Any], coordinators: Iterable[TopicPartition]) -> bool:
-    """Whether the request is held, because this broker leads one of these partitions and may have been replaced."""
-    isolation, partitions = call.broker.isolation, map(call.broker.replica_manager.partitions.get, coordinators)
-    if is_held := any(map(isolation.doubts_offsets, filter(isolation.concerns, partitions))):
-        isolation.hold_read(call.raw)
-    return is_held
+def wait_to_write(
+    broker: BrokerContext, request: Request, partitions: Iterable[Partition], timeout_ms: int
+) -> Wait | None:
+    """None if the write may go on. A `timeout_ms` that is not positive says nothing about how long its client waits."""
+    if not any(map(broker.isolation.doubts, partitions)):
+        return None
+    return _wait(broker, request.received_ns + (timeout_ms if timeout_ms > 0 else NO_DEADLINE_MS) * _MS, is_write=True)
 
 
-def end_waits(broker: BrokerContext, close_unanswered: Callable[[Picks], None]) -> None:
-    """For a broker that is unconfirmed or isolated. A follower's fetch ends too, since only its next is a sign."""
-    manager = broker.replica_manager
-    is_isolated = broker.isolation.is_isolated
-    for reader in list(manager.delayed.fetch.waiting):
-        if not isinstance(reader, ClientReader) or reader.is_downloading:
-            continue
-        if reader.is_broker:
-            reader.force_complete()
-        elif is_isolated and _waits_in_vain(broker, reader):
-            for request, _, _ in reader.members:
-                request.close_later(0)
-            reader.force_complete()
-    if is_isolated:
-        close_unanswered(partial(is_turned_away, broker))
+def wait_to_read(broker: BrokerContext, request: Request, partitions: Iterable[Partition | None]) -> Wait | None:
+    """None if the response may speak of the offsets of these partitions."""
+    if not any(map(broker.isolation.doubts_offsets, partitions)):
+        return None
+    return _wait(broker, request.responder.now_ns() + OFFSET_WAIT_MS * _MS, is_write=False)
 
 
-def _waits_in_vain(broker: BrokerContext, reader: ClientReader) -> bool:
-    manager = broker.replica_manager
-    entries = filter(None, (each.entry for each in reader.all_wanted()))
-    return any(broker.isolation.is_replicated(manager.partitions.get(tp)) for tp, _ in entries)
+def _wait(broker: BrokerContext, deadline_ns: int, *, is_write: bool) -> Wait:
+    isolation, now_ns = broker.isolation, broker.clock.monotonic_ns
+    isolation.look_for_sign()
+
+    def has_ended() -> bool:
+        return isolation.has_sign(for_writes=is_write) or (is_write and isolation.is_isolated)
+
+    def outcome(request: Request, lasting: Tests) -> None:
+        """A client that has given up repeats its write elsewhere, and those that it has sent behind it."""
+        if isolation.has_sign(for_writes=is_write) and now_ns() < deadline_ns and not request.is_gone:
+            request.dispatch_again()
+        else:
+            request.close_connection()
+
+    timeout_ms = (deadline_ns - now_ns()) // _MS
+    return Wait(broker.parking, Cause.ISOLATION, {Cause.ISOLATION: has_ended}, timeout_ms, outcome)

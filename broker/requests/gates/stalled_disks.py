@@ -12,26 +12,23 @@ is closed, and the controller sends the request again.
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Iterable
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from odradek.broker.replication.become_leader_or_follower import leader_and_isr_states, stop_replica_states
 from odradek.broker.requests.checks.groups import is_group_busy
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.failures import fail_call
 from odradek.broker.requests.gates.used_partitions import Named, has_many, of_transaction, of_writing_group, produced
+from odradek.broker.requests.parking import NO_DEADLINE_MS, Cause
 from odradek.broker.requests.registry import Call
 from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.directory.admission import GO, WAIT, Use
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.server.requests.request import Request
 
-MAX_WAITING_BYTES: Final = 64 << 20
-"""Of all waiting requests. One that does not fit is refused at once."""
-_COORDINATOR_WAIT_NS: Final = 1_000_000_000
+_COORDINATOR_WAIT_MS: Final = 1_000
 
 
 def _of_groups(call: Call[Any], group_ids: Iterable[str]) -> Iterable[TopicPartition]:
@@ -74,86 +71,38 @@ def _has_moved(broker: BrokerContext, tp: TopicPartition) -> bool:
     return known is None or known.leader != broker.broker_id
 
 
-class _Waiting(NamedTuple):
-    request: Request
-    partitions: list[TopicPartition]
+def on_blocking(broker: BrokerContext, is_blocking: bool) -> None:
+    """Requests pass the gate only while a directory keeps some away. Each check of the disks wakes `Cause.DISK`."""
+    broker.stall_gate = takes if is_blocking else None
 
 
-class StallGate:
-    """`on_blocking` and `on_check` listen to the `DiskWatch`. Thread-safe."""
+def takes(call: Call[Any]) -> bool:
+    """Whether the call has been refused, or waits."""
+    broker, request, key = call.broker, call.raw, call.header.api_key
+    availability = broker.replica_manager.partitions.availability
+    if (changed := _CHANGED.get(key)) is not None:
+        if is_refused := not availability.admits_changes(changed(call)):
+            call.close_connection()  # an error would not do: the controller repeats only a request without a response
+        return is_refused
+    used = _NAMED[key](call) if key in _NAMED else ()
+    if not (blocked := [tp for tp in used if availability.admit(Use.APPEND, tp) is not GO]):
+        return False
 
-    def __init__(self, broker: BrokerContext) -> None:
-        self._broker = broker
-        self._availability = broker.replica_manager.partitions.availability
-        self._lock = threading.Lock()
-        self._waiting: list[_Waiting] = []
-        self._bytes = 0
+    def has_ended() -> bool:
+        return not any(availability.admit(Use.APPEND, tp) is WAIT and not _has_moved(broker, tp) for tp in blocked)
 
-    def __len__(self) -> int:
-        return len(self._waiting)
-
-    def on_blocking(self, is_blocking: bool) -> None:
-        """Requests pass the gate only while a directory keeps some away."""
-        self._broker.stall_gate = self.takes if is_blocking else None
-
-    def takes(self, call: Call[Any]) -> bool:
-        """Whether the call has been refused, or waits and will be dispatched again."""
-        if (changed := _CHANGED.get(call.header.api_key)) is not None:
-            return self._refuses_change(call, changed(call))
-        request, named = call.raw, _NAMED.get(call.header.api_key)
-        used = () if named is None else named(call)
-        blocked = [tp for tp in used if self._availability.admit(Use.APPEND, tp) is not GO]
-        if not blocked:
-            return False
-        waiting = _Waiting(request, blocked)
-        must_wait = self._must_wait(waiting)
-        if must_wait and self._add(waiting):
-            if self._broker.stall_gate is None:  # the last check may be over
-                self.on_check()
-            return True
-        has_moved = all(_has_moved(self._broker, tp) for tp in blocked)
-        if call.header.api_key != ApiKey.PRODUCE:
-            code = ErrorCode.NOT_COORDINATOR if has_moved else ErrorCode.COORDINATOR_NOT_AVAILABLE
-        elif must_wait or call.request.transactional_id:  # a verification would need the log's lock
-            code = ErrorCode.NOT_LEADER_OR_FOLLOWER if has_moved else ErrorCode.KAFKA_STORAGE_ERROR
-        else:
-            return False  # the append refuses these partitions and takes the others
-        fail_call(call, ApiError(code))
+    waited_ms = (request.responder.now_ns() - request.received_ns) // 1_000_000
+    left_ms = NO_DEADLINE_MS if key == ApiKey.PRODUCE else _COORDINATOR_WAIT_MS - waited_ms
+    must_wait = left_ms > 0 and not has_ended()
+    if must_wait and (wait := broker.parking.admit(request, Cause.DISK, {Cause.DISK: has_ended}, left_ms)):
+        wait.park(request)
         return True
-
-    def _refuses_change(self, call: Call[Any], changed: Iterable[TopicPartition]) -> bool:
-        """An error would not do: the controller repeats only a request that has no response."""
-        if self._availability.admits_changes(changed):
-            return False
-        call.close_connection()
-        return True
-
-    def _add(self, waiting: _Waiting) -> bool:
-        with self._lock:
-            if self._waiting and self._bytes + waiting.request.size > MAX_WAITING_BYTES:
-                return False
-            self._bytes += waiting.request.size
-            self._waiting.append(waiting)
-            return True
-
-    def _must_wait(self, waiting: _Waiting) -> bool:
-        request = waiting.request
-        if request.header.api_key != ApiKey.PRODUCE and (
-            request.responder.now_ns() - request.received_ns >= _COORDINATOR_WAIT_NS
-        ):
-            return False
-        return any(
-            self._availability.admit(Use.APPEND, tp) is WAIT and not _has_moved(self._broker, tp)
-            for tp in waiting.partitions
-        )
-
-    def on_check(self) -> None:
-        """Dispatch again what need not wait any longer."""
-        over: list[_Waiting] = []
-        with self._lock:
-            everything, self._waiting = self._waiting, []
-            for each in everything:
-                (self._waiting if self._must_wait(each) else over).append(each)
-            self._bytes -= sum(each.request.size for each in over)
-        for each in over:
-            each.request.dispatch_again()
+    has_moved = all(_has_moved(broker, tp) for tp in blocked)
+    if key != ApiKey.PRODUCE:
+        code = ErrorCode.NOT_COORDINATOR if has_moved else ErrorCode.COORDINATOR_NOT_AVAILABLE
+    elif must_wait or call.request.transactional_id:  # a verification would need the log's lock
+        code = ErrorCode.NOT_LEADER_OR_FOLLOWER if has_moved else ErrorCode.KAFKA_STORAGE_ERROR
+    else:
+        return False  # the append refuses these partitions and takes the others
+    fail_call(call, ApiError(code))
+    return True

@@ -1,4 +1,4 @@
 """Requests that wait a moment for work under way, instead of getting a retriable error.
 
-`broker/requests/hold_purgatory.py` has the mechanism. Each other module says what one kind of request waits for.
+`broker/requests/hold_limits.py` has their limits. Each module here says what one kind of request waits for.
 """

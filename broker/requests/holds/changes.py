@@ -8,7 +8,8 @@ from typing import Any, Final, TypeVar
 
 from odradek.broker.admin.configs import BROKER_RESOURCE
 from odradek.broker.config.honoured import plain_name
-from odradek.broker.requests.hold_purgatory import Causes, Holds
+from odradek.broker.requests.hold_limits import Holds
+from odradek.broker.requests.parking import Tests
 from odradek.broker.requests.registry import Call
 
 T = TypeVar("T")
@@ -17,7 +18,7 @@ _CLOSES_CONNECTIONS: Final = frozenset({"listeners", "listener.security.protocol
 """A change of these may close the connection on which it came, so its response goes first."""
 
 
-def changes_so_far(holds: Holds) -> Causes:
+def changes_so_far(holds: Holds) -> Tests:
     """These causes end when this broker has applied the changes that ZooKeeper has now."""
     return {each: each.catch_up(partial(holds.wake, each)) for each in holds.config_listeners}
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.coordinators.ownership import Ownership
 from odradek.broker.requests.checks.groups import may
-from odradek.broker.requests.hold_purgatory import Causes
+from odradek.broker.requests.parking import Tests
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.controller.topic_names import OFFSETS_TOPIC
@@ -54,7 +54,7 @@ GROUP_APIS: Final[dict[int, tuple[Operation, _Named]]] = {
 """Each API has the permission that it needs on its groups. A classic Heartbeat succeeds during a load."""
 
 
-def load_of(broker: BrokerContext, ownership: Ownership[Any], topic: str, number: int) -> Causes:
+def load_of(broker: BrokerContext, ownership: Ownership[Any], topic: str, number: int) -> Tests:
     """The result is empty unless the partition's load is under way."""
     tp = TopicPartition(topic, number)
 
@@ -70,7 +70,7 @@ def load_of(broker: BrokerContext, ownership: Ownership[Any], topic: str, number
     return {} if has_ended() else {tp: has_ended}
 
 
-def load_of_groups(broker: BrokerContext, number: int) -> Causes:
+def load_of_groups(broker: BrokerContext, number: int) -> Tests:
     return load_of(broker, broker.group_coordinator.owned.ownership, OFFSETS_TOPIC, number)
 
 

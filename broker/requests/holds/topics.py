@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.admin.topics import Charge, free
 from odradek.broker.cluster.metadata_cache import MetadataCache, MetadataSnapshot
-from odradek.broker.requests.hold_purgatory import memo_of
+from odradek.broker.requests.hold_limits import memo_of
+from odradek.broker.requests.parking import Wait
 from odradek.broker.requests.registry import Call
 from odradek.controller.topic_names import INTERNAL_TOPICS, topic_name_fault
 from odradek.log.topic_partition import TopicPartition
@@ -57,10 +58,10 @@ def is_known(snapshot: MetadataSnapshot, topic: str | bytes, index: int) -> bool
     return index in snapshot.topics.get(name, ())
 
 
-def holds_for_news(
+def news_wait(
     broker: BrokerContext, request: Request, partitions: Iterable[tuple[str | bytes, int]], sender: Hashable = None
-) -> bool:
-    """Whether a request for these unknown partitions is held. It does not wait for those that cannot exist.
+) -> Wait | None:
+    """The hold of a request for these unknown partitions. It does not wait for those that cannot exist.
 
     One partition stands for its topic, since new ones are described together. Each API has its own keys, so a monitor
     that asks for the offsets of a missing topic does not suspend the holds of its next producers.
@@ -70,7 +71,7 @@ def holds_for_news(
         for topic, index in partitions
         if index >= 0 and (topic_name_fault(topic) is None if isinstance(topic, str) else topic != ZERO_UUID)
     }
-    return broker.holds.hold(request, causes, sender=sender)
+    return broker.holds.wait(request, causes, sender=sender)
 
 
 def _is_known_now(cache: MetadataCache, topic: str | bytes, index: int) -> bool:

@@ -16,8 +16,9 @@ from collections.abc import Callable, Hashable
 from typing import Any, Final, TypeVar
 
 from odradek.broker.coordinators.transactions.coordinator import InitResult
-from odradek.broker.requests.hold_purgatory import Causes, Round, memo_of
+from odradek.broker.requests.hold_limits import Round, memo_of
 from odradek.broker.requests.holds.coordinators import load_of
+from odradek.broker.requests.parking import Tests
 from odradek.broker.requests.registry import Call
 from odradek.controller.topic_names import TRANSACTION_TOPIC
 from odradek.network.protocol.api import ApiKey
@@ -50,7 +51,7 @@ def ask_coordinator(
         own = Round()
     elif call.header.api_key in _BEGIN_A_ROUND:
         own = holds.rounds.begin(name)
-        holds.release(key_of(name))
+        call.broker.parking.release(key_of(name))
     else:
         own = holds.rounds.join(name)
 
@@ -63,7 +64,7 @@ def ask_coordinator(
     ask(answered)
 
 
-def _causes(call: Call[Any], name: str | None, error: ErrorCode) -> Causes:
+def _causes(call: Call[Any], name: str | None, error: ErrorCode) -> Tests:
     broker, store = call.broker, call.broker.txn_coordinator.store
     if error is ErrorCode.CONCURRENT_TRANSACTIONS and name and call.header.api_key != ApiKey.END_TXN:
         leaders = (broker.metadata_cache.partition_state(*tp) for tp in store.busy_with(name) or ())

@@ -1,6 +1,5 @@
-"""The steps of OffsetCommit, which the event loop runs for a turn's requests and the handler pool for a single one.
+"""The steps of OffsetCommit, for the handler in `broker/api/offset_commit.py`.
 
-`wire` parses a request, `storing` checks the offsets and hands them to the coordinator, and `responses` responds.
-`decisions` lets a connection that repeats its commit skip the parser and most checks. `turn` chooses the requests
-that the event loop handles.
+`admission` reads a request and checks its offsets, `storing` hands them to the coordinator, and `responses` responds.
+`kept/decisions.py` has what a connection's last commit had in common with its next one.
 """

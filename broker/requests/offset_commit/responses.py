@@ -1,69 +1,63 @@
-"""The responses to OffsetCommit requests."""
+"""The responses to OffsetCommit requests whose results are final."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable
 from struct import Struct
 from typing import Any, Final
 
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot
-from odradek.broker.coordinators.groups.offsets.commits import Results
-from odradek.broker.requests.checks.groups import by_topic
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.failures import fail_request
+from odradek.broker.requests.offset_commit.admission import Commit
 from odradek.broker.requests.quota_call import QuotaCall
-from odradek.broker.requests.registry import Call
-from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.offset_commit import (
-    OffsetCommitResponse,
-    OffsetCommitResponsePartition,
-    OffsetCommitResponseTopic,
-)
+from odradek.network.protocol.messages.offset_commit import OffsetCommitResponse
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.network.server.requests.request import Request
 
-Reply = tuple[bytes | None, Results, Sequence[OffsetCommitResponseTopic]]
-"""The encoded response if it holds for a commit that succeeds, the refused partitions, and topics with unknown ids."""
-
-_FRAME_START: Final = Struct(">ii").pack
+_CORRELATION_ID: Final = Struct(">i").pack
+"""It follows the size of a frame."""
 
 
-def send(broker: BrokerContext, snapshot: MetadataSnapshot, ready: list[tuple[Call[Any], Reply, Results]]) -> None:
-    """Respond to each call with its results. Successes with equally many offsets are sent together."""
-    by_count: dict[int, tuple[list[Request], list[bytes]]] = {}
-    for call, (encoded, refused, unknown), results in ready:
-        request = call.raw
+def respond(broker: BrokerContext, snapshot: MetadataSnapshot, commits: Iterable[Commit]) -> None:
+    """Respond to requests of one turn, on any thread."""
+    alike: dict[tuple[int, ...], tuple[list[Request], list[Any]]] = {}  # by their error codes, which are counted
+    has_quota = broker.quotas.request.is_active
+    for commit in commits:
+        request, decision = commit.request, commit.decision
         try:
-            if encoded is None or any(results.values()) or (call.has_quotas and _is_throttled(call)):
-                response = response_of({**refused, **results}, snapshot.topic_ids)
-                response.topics[:0] = unknown
-                request.dequeued_ns = request.dequeued_ns or request.received_ns
-                call.respond(response)
-                continue
+            throttle_ms = _charge(broker, request) if has_quota else 0
+            if decision is None or commit.results is not decision.series.successes or throttle_ms:
+                frame, codes = _encode(commit, snapshot, throttle_ms)
+            else:
+                frame, codes = decision.success = decision.success or _encode(commit, snapshot, 0)
+                frame = frame[:4] + _CORRELATION_ID(request.header.correlation_id) + frame[8:]
         except Exception as error:
             fail_request(request, broker, error)
             continue
-        requests, frames = by_count.get(len(results)) or by_count.setdefault(len(results), ([], []))
+        requests, frames = alike.get(codes) or alike.setdefault(codes, ([], []))
         requests.append(request)
-        frames.append(_FRAME_START(len(encoded) + 4, request.header.correlation_id) + encoded)
-    for count, (requests, frames) in by_count.items():
-        requests[0].responder.respond_group(requests, frames, (0,) * count)
+        frames.append([frame])
+    for codes, (requests, frames) in alike.items():
+        requests[0].responder.send(requests, frames, codes)
 
 
-def _is_throttled(call: Call[Any]) -> bool:
-    """Charge the request to its quota."""
-    return isinstance(call, QuotaCall) and call.charge(has_response=True) > 0
+def _encode(commit: Commit, snapshot: MetadataSnapshot, throttle_ms: int) -> tuple[Any, tuple[int, ...]]:
+    """The response's frame and error codes. Each topic and each partition is there once, whatever was repeated."""
+    results = {**commit.refused, **commit.results} if commit.refused else commit.results
+    topics, codes = [*commit.unknown], [code for _, _, partitions in commit.unknown for _, code in partitions]
+    by_name: dict[str, list[tuple[int, int]]] = {}
+    for (name, index), code in results.items():
+        if name not in by_name:
+            topics.append((name, snapshot.topic_ids.get(name, ZERO_UUID), by_name.setdefault(name, [])))
+        by_name[name].append((index, code))
+    header = commit.request.header
+    (frame,) = OffsetCommitResponse.frame_rows[header.api_version](header.correlation_id, (throttle_ms, topics))
+    return frame, (*codes, *results.values())
 
 
-def response_of(results: Results, topic_ids: Mapping[str, bytes] | None = None) -> OffsetCommitResponse:
-    """Each topic and each partition once, whatever the request repeats. Version 10 needs `topic_ids`."""
-    ids = topic_ids or {}
-    return OffsetCommitResponse(
-        topics=[topic_result(topic, ids.get(topic, ZERO_UUID), errors) for topic, errors in by_topic(results)]
-    )
-
-
-def topic_result(name: str, topic_id: bytes, errors: Iterable[tuple[int, ErrorCode]]) -> OffsetCommitResponseTopic:
-    """A topic of a response, from the index and the error of each partition."""
-    partitions = [OffsetCommitResponsePartition(partition_index=index, error_code=error) for index, error in errors]
-    return OffsetCommitResponseTopic(name=name, topic_id=topic_id, partitions=partitions)
+def _charge(broker: BrokerContext, request: Request) -> int:
+    """Returns the throttle time, during which the connection is not read."""
+    call = QuotaCall(request, None, broker)
+    call.start_throttle(throttle_ms := call.charge(has_response=True))
+    return throttle_ms

@@ -1,144 +1,103 @@
-"""The rules of OffsetCommit, for a group of requests: those for one partition of the offsets topic share an append.
+"""Stores a group of commits. Those for one partition of the offsets topic share an append.
 
 Every request keeps its own batch, checks and errors.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from functools import lru_cache, partial
-from itertools import chain
+from functools import partial
 from threading import get_ident
-from typing import Any, Final
 
-from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
-from odradek.broker.coordinators.groups.offsets.commits import Commit, Results
+from odradek.broker.coordinators.groups.offsets import commits
+from odradek.broker.coordinators.groups.offsets.commits import Results
 from odradek.broker.coordinators.groups.offsets.zookeeper import commit_to_zookeeper
 from odradek.broker.coordinators.groups.presence import Sign
 from odradek.broker.coordinators.groups.records.commit_series import SeriesOffsets
-from odradek.broker.requests.checks.groups import commit_errors, require_group, require_static_members
+from odradek.broker.requests.checks.groups import require_group
 from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.contract import LOOP
 from odradek.broker.requests.failures import fail_request
-from odradek.broker.requests.offset_commit.decisions import Decision, Decisions
-from odradek.broker.requests.offset_commit.responses import Reply, send, topic_result
-from odradek.broker.requests.offset_commit.wire import FIRST_VERSION_WITH_TOPIC_IDS, ParsedCommit
+from odradek.broker.requests.kept.decisions import Decisions
+from odradek.broker.requests.offset_commit.admission import Commit, check, row_of
+from odradek.broker.requests.offset_commit.responses import respond
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation
-from odradek.log.config import MAX_INT64
-from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.uuids import ZERO_UUID
-
-_READ: Final = Operation.READ
-_new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
-_partition: Final = lru_cache(maxsize=16384)(TopicPartition)
-"""A group's dictionaries find the same object without comparing its fields."""
 
 
 class Commits:
-    """One thread calls `add` or `repeat` for each request, then `store`, then `respond`.
+    """One thread calls `add` for each request, then `store`, then `respond`.
 
     Results that this thread gets before `respond` wait for it, so that their responses are sent together and without a
     group's lock. Any other result is sent at once.
     """
 
-    __slots__ = ("_broker", "_by_partition", "_decisions", "_now_ms", "_ready", "_snapshot", "_thread", "waiting")
+    __slots__ = ("_broker", "_by_partition", "_decisions", "_now_ms", "_ready", "_thread", "waiting")
 
-    def __init__(self, broker: BrokerContext, decisions: Decisions | None = None) -> None:
+    def __init__(self, broker: BrokerContext, decisions: Decisions) -> None:
         self._broker = broker
         self._decisions = decisions
-        self._snapshot = (decisions or broker.metadata_cache).snapshot
         self._now_ms = broker.clock.wall_ms()
         self._thread: int | None = get_ident()
-        self._by_partition: dict[int, list[Commit]] = {}
-        self._ready: list[tuple[Call[Any], Reply, Results]] = []
-        self.waiting: dict[Call[Any], tuple[int, Reply]] = {}
-        """The requests without a result, each with its partition of the offsets topic."""
+        self._by_partition: dict[int, list[commits.Commit]] = {}
+        self._ready: list[Commit] = []
+        self.waiting: dict[Commit, bool] = {}
+        """The requests without a result. Lock-free: the thread that removes one responds to it."""
 
-    def add(self, call: Call[Any], parsed: ParsedCommit, partition: int) -> None:
-        """Check a request whose group `partition` keeps. Raises ApiError if it is refused as a whole.
-
-        Version 0 is stored here, and waits for ZooKeeper.
-        """
-        committer, retention_ms, topics, encoded, _, _ = parsed
-        require_group(call, _READ, committer.group_id)
-        if departures := self._broker.group_coordinator.departures:
-            departures.note(Sign.OTHER, call.connection, committer.group_id, committer.member_id)
-        require_static_members(call, committer.group_instance_id)
-        now, version, snapshot = self._now_ms, call.header.api_version, self._snapshot
-        # For ever is often the largest number; Kafka's sum overflows then.
-        expiry = None if retention_ms == -1 else min(now + retention_ms, MAX_INT64)
-        offsets: dict[TopicPartition, OffsetAndMetadata] = {}
-        refused: Results = {}
-        unknown = []
-        for topic, indexes, numbers, epochs, metadata, timestamps in topics:
-            name = snapshot.topic_names.get(topic) if version >= FIRST_VERSION_WITH_TOPIC_IDS else topic
-            if name is None:
-                unknown.append(topic_result("", topic, [(index, ErrorCode.UNKNOWN_TOPIC_ID) for index in indexes]))
-                continue
-            errors, topic_id = commit_errors(call, name, indexes, snapshot), snapshot.topic_ids.get(name, ZERO_UUID)
-            for index, offset, epoch, text, timestamp in zip(indexes, numbers, epochs, metadata, timestamps):  # noqa: B905
-                if index in errors:
-                    refused[TopicPartition(name, index)] = errors[index]
-                else:
-                    offsets[_partition(name, index)] = _new(
-                        OffsetAndMetadata,
-                        (offset, epoch, text, now if timestamp == -1 else timestamp, expiry, topic_id),
-                    )
-        reply = None if refused or unknown else encoded, refused, unknown
-        if not offsets:
-            self._ready.append((call, reply, {}))
-        elif version == 0:
-            limit = self._broker.config.get_int("offset.metadata.max.bytes")
-            self._ready.append((call, reply, commit_to_zookeeper(self._broker.zk, committer.group_id, offsets, limit)))
+    def add(self, commit: Commit) -> None:
+        """Check a request. Raises ApiError if it is refused as a whole. Version 0 is stored here."""
+        broker, decisions, request = self._broker, self._decisions, commit.request
+        committer, decision, authorizer = commit.committer, commit.decision, broker.authorizer
+        if decision and (authorizer.allows_everything or decisions.is_allowed(authorizer, request, decision)):
+            decision.repeats += 1
+            commit.offsets = SeriesOffsets(decision.series, commit.numbers, self._now_ms)
         else:
-            self.waiting[call] = partition, reply
-            self._by_partition.setdefault(partition, []).append((committer, offsets, partial(self._on_results, call)))
-            is_plain = encoded and not (refused or unknown) and expiry is None
-            if is_plain and self._decisions is not None and self._decisions.wants(call.connection):
-                self._decisions.keep(call.connection, Decision(call.raw, parsed, partition, offsets, reply))
-
-    def repeat(self, call: Call[Any], decision: Decision, numbers: Sequence[int]) -> None:
-        """`add` for an authorized request that differs from the decided one only in the `numbers` of its offsets."""
-        decision.repeats += 1
-        if departures := self._broker.group_coordinator.departures:
-            departures.note(Sign.OTHER, call.connection, decision.committer.group_id, decision.committer.member_id)
-        self.waiting[call] = decision.partition, decision.reply
-        commit = (
-            decision.committer,
-            SeriesOffsets(decision.series, numbers, self._now_ms),
-            partial(self._on_results, call),
-        )
-        self._by_partition.setdefault(decision.partition, []).append(commit)
+            commit.decision = None
+            request.connection.api_key = request.header.api_key
+            require_group(call := Call(request, None, broker), Operation.READ, committer.group_id)
+            check(call, commit, decisions.snapshot, self._now_ms)
+            # The event loop serves a repeated commit without a look at its budget.
+            if request.size <= LOOP.commit_bytes and request.size * len(committer.group_id) <= LOOP.commit_weight:
+                decisions.offer(request, row_of(request), committer, commit.partition, commit.offsets)
+            request.parsed = None
+        if departures := broker.group_coordinator.departures:
+            departures.note(Sign.OTHER, request.connection, committer.group_id, committer.member_id)
+        if commit.decision or (commit.offsets and request.header.api_version):
+            self.waiting[commit] = True
+            entry = committer, commit.offsets, partial(self._on_results, commit)
+            self._by_partition.setdefault(commit.partition, []).append(entry)
+        else:
+            limit = broker.config.get_int("offset.metadata.max.bytes")
+            offsets = commit.offsets
+            commit.results = commit_to_zookeeper(broker.zk, committer.group_id, offsets, limit) if offsets else {}
+            self._ready.append(commit)
 
     def store(self) -> None:
         """Hand the commits to the coordinator. An exception fails the requests for its partition."""
-        commit_group = self._broker.group_coordinator.offsets.commit_group
+        broker, coordinator = self._broker, self._broker.group_coordinator
         by_partition, self._by_partition = self._by_partition, {}  # the callbacks in it refer to this object
-        for partition, commits in by_partition.items():
+        for partition, entries in by_partition.items():
             try:
-                commit_group(commits, partition)
+                coordinator.offsets.commit_group(entries, partition)
             except Exception as error:
-                for call, (number, _) in self.waiting.copy().items():
-                    if number == partition and self.waiting.pop(call, None) is not None:
-                        fail_request(call.raw, self._broker, error)
-        if self._broker.metadata_cache.snapshot is not self._snapshot:
-            for committer, offsets, _ in chain.from_iterable(by_partition.values()):
-                self._broker.group_coordinator.removal.remove_if_deleted(committer.group_id, offsets)
+                for commit in list(self.waiting):
+                    if commit.partition == partition and self.waiting.pop(commit, False):
+                        fail_request(commit.request, broker, error)
+        if broker.metadata_cache.snapshot is not self._decisions.snapshot:
+            for entries in by_partition.values():
+                for committer, offsets, _ in entries:
+                    coordinator.removal.remove_if_deleted(committer.group_id, offsets)
 
     def respond(self) -> None:
         """Send the responses that are ready."""
         self._thread = None
-        ready = self._ready
-        self._ready = []
-        send(self._broker, self._snapshot, ready)
+        if ready := self._ready:
+            self._ready = []
+            respond(self._broker, self._decisions.snapshot, ready)
 
-    def _on_results(self, call: Call[Any], results: Results) -> None:
-        entry = self.waiting.pop(call, None)
-        if entry is None:
-            return
-        _, reply = entry
-        if self._thread == get_ident():
-            self._ready.append((call, reply, results))
-        else:
-            send(self._broker, self._snapshot, [(call, reply, results)])
+    def _on_results(self, commit: Commit, results: Results) -> None:
+        if self.waiting.pop(commit, False):
+            commit.results = results
+            if self._thread == get_ident():
+                self._ready.append(commit)
+            else:
+                respond(self._broker, self._decisions.snapshot, [commit])

@@ -2,27 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
 from struct import Struct
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from odradek.broker.replication.leader_appender import refusal_of
-from odradek.broker.replication.results import PartitionAppendResult
+from odradek.broker.replication.results import AppendResult, Write
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.produce.overtaking import OVERTAKING, note_refusal, overtakes
-from odradek.broker.requests.produce.routes import Route, Routes
-from odradek.broker.requests.produce.wire import Parsed
-from odradek.broker.requests.registry import Call
+from odradek.broker.requests.contract import Budget
+from odradek.broker.requests.kept.routes import Route, Routes
+from odradek.broker.requests.produce.overtaking import OVERTAKING, overtakes
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.log.partition.leader_appends import Run
-from odradek.log.producers.entry import VerificationGuard
-from odradek.log.records.append_types import AppendOrigin, CheckedBatch, refused
+from odradek.log.config import LogConfig
+from odradek.log.records import budget as checks
+from odradek.log.records.append_types import AppendOrigin, conversion_of, refused, sent_bytes
 from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, LOG_OVERHEAD
-from odradek.log.records.budget import Budget, TooCostlyError
-from odradek.log.records.scan.summary import scan
-from odradek.log.records.traits import EVERYTHING, FIRST_CODEC, MISFRAMED, REBUILT, TRANSACTIONAL
+from odradek.log.records.budget import TooCostlyError
+from odradek.log.records.checked import CheckedBatch
+from odradek.log.records.scan.produced import scan
+from odradek.log.records.traits import EVERYTHING, FIRST_CODEC, MISFRAMED, REBUILT, REFUSED, TRANSACTIONAL
 from odradek.log.records.validation.batch_checks import HEADER_FAULTS, apply_rules, check_batch
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.produce import ProduceRequest
 from odradek.network.server.requests.request import Request
 
 _CLIENT: Final = AppendOrigin.CLIENT
@@ -31,100 +34,89 @@ _DENIED: Final = ErrorCode.TOPIC_AUTHORIZATION_FAILED
 _ADMIN_CLIENT: Final = "__admin_client"
 _ONE_BATCH_VERSION: Final = 3
 _ZSTD, _ZSTD_VERSION = 4, 7
+_TOPIC_IDS_VERSION: Final = 13
 _IS_ZSTD: Final = FIRST_CODEC << _ZSTD
 _LENGTH_AT: Final = 8
 _MAGIC_AND_ATTRIBUTES: Final = Struct(">16xb4xh").unpack_from
 _INT: Final = Struct(">i").unpack_from
 _NO_ROUTES: Final[Mapping[int, Route]] = {}
+_DECODE: Final = ProduceRequest.decode_rows
 
-_new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
-
-
-class Topic(NamedTuple):
-    key: str | bytes
-    """Its name or id."""
-    name: str | None
-    head: bytes | None
-    """Its first bytes in a response; None if the codec has read the request."""
-    batches: dict[Route, CheckedBatch]
-    """Those that go to their logs. While the request waits, only the keys remain."""
-    sent: dict[int, Any]
-    """The records by partition; while the request waits, their sizes."""
+Topic = tuple[str, bytes, list[tuple[int, Any]]]
+"""Its name and id as they were sent, and the index and records of each partition."""
+Row = tuple[str | None, int, int, list[Topic]]
+"""The transactional id, acks, timeout in milliseconds, and topics."""
 
 
-class Produce:
-    """One request, and the sender of its batches. `call` is None on the event loop, until the codec is needed.
+@dataclass(slots=True)
+class Kept:
+    """What a request keeps in `Request.parsed` until its next dispatch. All its other checks are repeated."""
 
-    Aside from `topics` are the results of partitions that have failed, the transactional batches as they were sent, and
-    the partitions whose check has exceeded the budget. `runs` has the outcomes once the batches are appended, and
-    `waiting` counts those that wait for the replicas.
+    row: Row
+    checked: dict[TopicPartition, tuple[LogConfig, CheckedBatch]] = field(default_factory=dict)
+    """A batch stays valid while its log has these settings."""
+    verification: Any = None
+    """It counts only in the dispatch that follows it."""
+
+
+class Produce(Write):
+    """One dispatch of a request.
+
+    `topics` has the name, id and routes that the response lists. `transactional` has the records that belong to a
+    transaction, and `costly` those whose check has exceeded the budget.
     """
 
-    __slots__ = (
-        "acks",
-        "call",
-        "costly",
-        "failures",
-        "guards",
-        "request",
-        "runs",
-        "timeout_ms",
-        "topics",
-        "transactional",
-        "transactional_id",
-        "waiting",
-    )
+    __slots__ = ("costly", "request", "row", "topics", "transactional")
 
-    transactional_id: str | None
-    acks: int
-    timeout_ms: int
-    runs: dict[Route, Run]
-
-    def __init__(self, request: Request, call: Call[Any] | None) -> None:
+    def __init__(self, request: Request, row: Row) -> None:
+        Write.__init__(self, row[1], row[2])
         self.request = request
-        self.call = call
-        self.topics: list[Topic] = []
-        self.failures: dict[Route, PartitionAppendResult] = {}
+        self.row = row
+        self.topics: list[tuple[str, bytes, list[Route]]] = []
         self.transactional: dict[Route, Any] = {}
         self.costly: dict[Route, Any] = {}
-        self.guards: dict[Route, VerificationGuard] | None = None
-        self.waiting = 0
 
-    def fail(self, route: Route, result: PartitionAppendResult) -> None:
-        """Keep a partition's batch from its log."""
-        self.failures[route] = result
-        for topic in self.topics:
-            topic.batches.pop(route, None)
+    def sent(self) -> Iterator[tuple[str | bytes, Route, Any]]:
+        """Each partition's topic as the request names it, its route, and its records."""
+        has_ids = self.request.header.api_version >= _TOPIC_IDS_VERSION
+        for (name, topic_id, routes), (_, _, partitions) in zip(self.topics, self.row[3], strict=True):
+            for route, records in zip(routes, dict(partitions).values(), strict=True):
+                yield topic_id if has_ids else name, route, records
 
-    def note_failures(self) -> None:
-        """Let the connection remember the failed batches. Those that have waited for replicas were appended."""
-        failed: dict[Any, Route] = {route.tp: route for route in self.failures}
-        for key, name, _, _, sent in self.topics:
-            for index, records in sent.items():
-                if (route := failed.get((name or "", index))) is not None and not isinstance(records, int):
-                    note_refusal(self.request.connection, name or key, index, records, route.log)
+    def keep(self) -> Kept:
+        """Prepare the request for a wait or for the pool, so that it is neither parsed nor decompressed again."""
+        kept: Kept = self.request.parsed or Kept(self.row)
+        self.request.parsed, kept.verification = kept, None
+        for route, batch in self.batches.items():
+            if not batch.traits & REFUSED:
+                kept.checked[route.tp] = route.config, batch
+        return kept
 
-    def release(self) -> None:
-        """Drop the request's buffer. The runs refer to this object, and other requests may still wait on them."""
-        self.request = self.call = self.topics = self.transactional = self.runs = None  # type: ignore[assignment]
+    def keep_within_its_size(self) -> None:
+        """`keep` for the parking and the pool's queue, whose bounds count only what was sent."""
+        checked = self.keep().checked
+        for tp in [tp for tp, (_, batch) in checked.items() if len(batch.data) > sent_bytes(batch)]:
+            del checked[tp]
 
 
-def admit(
-    broker: BrokerContext,
-    routes: Routes,
-    request: Request,
-    parsed: Parsed,
-    budget: Budget,
-    call: Call[Any] | None = None,
-) -> Produce:
-    """Check the request's batches, and sort them into those that fail at once and those that go to their logs.
+def admit(broker: BrokerContext, routes: Routes, budget: Budget, work: checks.Budget, request: Request) -> Produce:
+    """Parse a request and check its batches, each of which fails at once or goes to its log.
 
-    Raises what `routes` raises.
+    `work` is what remains of the budget for the checks. Raises ProtocolError, TooManyEntriesError and TooCostlyError.
     """
-    produce, header, memory = Produce(request, call), request.header, 0
-    produce.transactional_id, produce.acks, produce.timeout_ms, topics = parsed
-    faults = HEADER_FAULTS | _IS_ZSTD if _ONE_BATCH_VERSION <= header.api_version < _ZSTD_VERSION else HEADER_FAULTS
-    for key, head, sent in topics:
+    header, memory = request.header, 0
+    version = header.api_version
+    faults = HEADER_FAULTS | _IS_ZSTD if _ONE_BATCH_VERSION <= version < _ZSTD_VERSION else HEADER_FAULTS
+    if request.parsed is not None:
+        row, faults, request.conversion = request.parsed.row, EVERYTHING, None  # `_with_rules` finds its batches
+    elif request.size > budget.produce_bytes:
+        raise TooCostlyError
+    elif len((row := _DECODE[version](request.frame, request.body_offset, budget.produce_entries))[3]) > 1:
+        row = _with_each_topic_once(row)
+    produce = Produce(request, row)
+    batches = produce.batches
+    for sent_name, topic_id, partitions in row[3]:
+        key = topic_id if version >= _TOPIC_IDS_VERSION else sent_name
         name, known = routes.topics.get(key) or (routes.name_of(key), _NO_ROUTES)
         if broker.authorizer.allows_everything or name is None or may_write(broker, request, _TOPIC, name):
             refusal = refusal_of(name, produce.acks, header.client_id == _ADMIN_CLIENT)
@@ -132,21 +124,22 @@ def admit(
             refusal = _DENIED
         stop = faults if refusal is None else EVERYTHING
         watched = stop | TRANSACTIONAL
-        batches: dict[Route, CheckedBatch] = {}
-        produce.topics.append(_new(Topic, (key, name, head, batches, sent)))
-        for index, records in sent.items():
-            route = known.get(index) or routes.find(key, index)
+        listed: list[Route] = []
+        produce.topics.append((sent_name, topic_id, listed))
+        for index, records in dict(partitions).items():  # of a repeated partition, the last records count
+            route = known.get(index) or routes.find(key, index, budget.may_block)
+            listed.append(route)
             try:
-                batch = scan(records, route.max_bytes, stop, budget)
+                batch = scan(records or b"", route.max_bytes, stop, work)
                 if batch.traits & (watched | route.concerns):
                     if batch.traits & TRANSACTIONAL:
                         produce.transactional[route] = records
                     if batch.traits & (stop | route.concerns):
                         if _fails_before_the_log(broker, produce, route, batch, refusal):
                             continue
-                        batch = _with_rules(produce, route, batch, budget)
+                        batch = _with_rules(request, route, batch, work)
             except Exception as error:
-                batch = _refused(produce, route, records, error, budget)
+                batch = _refused(produce, route, records or b"", error, work)
             batches[route] = batch
             memory += batch.memory_bytes
     if memory:
@@ -157,13 +150,20 @@ def admit(
     return produce
 
 
+def _with_each_topic_once(row: Row) -> Row:
+    topics: dict[tuple[str, bytes], Topic] = {}
+    for topic in row[3]:
+        if (first := topics.setdefault(topic[:2], topic)) is not topic:
+            first[2].extend(topic[2])
+    return *row[:3], list(topics.values())
+
+
 def _refuse_overtakers(produce: Produce) -> None:
-    for key, _, _, batches, sent in produce.topics:
-        for route in batches:
-            log, records = route.log, sent[route.index]
-            if log is not None and overtakes(produce.request.connection, key, records, log):
-                batches[route] = refused(records, ApiError(OVERTAKING))
-                produce.costly.pop(route, None)
+    for key, route, records in produce.sent():
+        log = route.log if route in produce.batches else None
+        if log is not None and overtakes(produce.request.connection, key, records, log):
+            produce.batches[route] = refused(records, ApiError(OVERTAKING))
+            produce.costly.pop(route, None)
 
 
 def may_write(broker: BrokerContext, request: Request, resource: ResourceType, name: str) -> bool:
@@ -177,68 +177,57 @@ def _fails_before_the_log(
     """Note the batch's failure, if it has one. `refusal` is that of its topic."""
     records, traits, version = batch.data, batch.traits, produce.request.header.api_version
     if refusal is _DENIED:
-        failure = PartitionAppendResult(_DENIED)
+        failure = AppendResult(_DENIED)
     elif route.error is not None:
-        failure = PartitionAppendResult(route.error)
+        failure = AppendResult(route.error)
     elif traits & (MISFRAMED | _IS_ZSTD) and version >= _ONE_BATCH_VERSION and (fault := _fault_of(records, version)):
         failure = fault
     elif refusal is not None:
         failure = broker.replica_manager.appender.refuse(route.tp, refusal, len(records))
     else:
         return False
-    produce.failures[route] = failure
+    produce.fail(route, failure)
     return True
 
 
-def _fault_of(records: Any, version: int) -> PartitionAppendResult | None:
+def _fault_of(records: Any, version: int) -> AppendResult | None:
     magic, attributes = _MAGIC_AND_ATTRIBUTES(records) if len(records) >= HEADER_SIZE else (-1, 0)
     return first_batch_fault(records, len(records), attributes if magic == 2 else None, version)
 
 
-def first_batch_fault(records: Any, size: int, attributes: int | None, version: int) -> PartitionAppendResult | None:
+def first_batch_fault(records: Any, size: int, attributes: int | None, version: int) -> AppendResult | None:
     """What version 3 and later refuse before the log is asked; as in Kafka the answer has a code without a text.
 
     That is anything but exactly one batch of the current format, and zstd before version 7. `attributes` are those of
     the first batch, None if it is no whole header of the current format.
     """
     if attributes is None:
-        return PartitionAppendResult(ErrorCode.INVALID_RECORD)
+        return AppendResult(ErrorCode.INVALID_RECORD)
     length = _INT(records, _LENGTH_AT)[0]
     if 0 <= length + LOG_OVERHEAD < size:
-        return PartitionAppendResult(ErrorCode.INVALID_RECORD)
+        return AppendResult(ErrorCode.INVALID_RECORD)
     if attributes & CODEC_MASK == _ZSTD and version < _ZSTD_VERSION:
-        return PartitionAppendResult(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
+        return AppendResult(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
     return None
 
 
-def _with_rules(produce: Produce, route: Route, batch: CheckedBatch, budget: Budget) -> CheckedBatch:
+def _with_rules(request: Request, route: Route, batch: CheckedBatch, work: checks.Budget) -> CheckedBatch:
     """A scanned batch after the rules of its topic. Raises what `check_batch` raises."""
     if route.config is None:  # the append replaces this with the partition's own error
         return refused(batch.data, ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
-    if batch.traits & route.concerns:
-        batch = apply_rules(batch, _CLIENT, route.config, budget)
-        if batch.traits & REBUILT:
-            produce.request.converted(batch.conversion)
+    if request.parsed is not None:
+        config, earlier = request.parsed.checked.get(route.tp, (None, batch))
+        batch = earlier if config is route.config else check_batch(batch.data, _CLIENT, route.config, work)
+    elif batch.traits & route.concerns:
+        batch = apply_rules(batch, _CLIENT, route.config, work)
+    if batch.traits & REBUILT:
+        request.converted(conversion_of(batch))
     return batch
 
 
-def _refused(produce: Produce, route: Route, records: Any, error: Exception, budget: Budget) -> CheckedBatch:
-    if scan(records, 0, EVERYTHING, budget).traits & TRANSACTIONAL:
+def _refused(produce: Produce, route: Route, records: Any, error: Exception, work: checks.Budget) -> CheckedBatch:
+    if scan(records, 0, EVERYTHING, work).traits & TRANSACTIONAL:
         produce.transactional[route] = records
     if isinstance(error, TooCostlyError):
         produce.costly[route] = records
     return refused(records, error)
-
-
-def check_costly(produce: Produce, converted: Mapping[Any, Any], budget: Budget) -> None:
-    """Check the batches that have exceeded an earlier budget. `converted` has their records by topic partition."""
-    costly, produce.costly = produce.costly, {}
-    for topic in produce.topics:
-        batches = topic.batches
-        for route in costly.keys() & batches.keys():
-            assert route.config is not None, "without a log nothing is checked"
-            try:
-                batches[route] = check_batch(converted[route.tp], _CLIENT, route.config, budget)
-                produce.request.converted(batches[route].conversion)
-            except Exception as error:
-                batches[route] = refused(costly[route], error)

@@ -1,207 +1,95 @@
-"""Appending the checked batches of Produce requests, each partition's together, and waiting for the replicas.
-
-Every request keeps its own offsets, errors, acks and timeout.
-"""
+"""Appending checked Produce requests, what each keeps while it awaits the replicas, and whether the next may start."""
 
 from __future__ import annotations
 
-import threading
-from collections.abc import Callable, Sequence
 from functools import partial
-from operator import attrgetter
-from typing import Any, Final
+from typing import Final
 
-from odradek.broker.coordinators.batch_verification import Errors, Guards, Question, verify_batches
-from odradek.broker.coordinators.transactions.verifier import producer_error
-from odradek.broker.replication.availability import Availability
-from odradek.broker.replication.results import PartitionAppendResult
-from odradek.broker.replication.waiting.delayed_appends import Waiter, waiters_of
+from odradek.broker.monitoring.logging.request_log import traced_fields
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.produce.admission import Produce, may_write
-from odradek.broker.requests.produce.holding import gate_of
-from odradek.broker.requests.produce.responses import fail, respond_to_all
-from odradek.broker.requests.produce.routes import Route
-from odradek.broker.requests.produce.waiting import begin_wait
-from odradek.broker.security.authorization import ResourceType
-from odradek.log.partition.leader_appends import Run
+from odradek.broker.requests.contract import Awaited, Budget
+from odradek.broker.requests.failures import fail_request
+from odradek.broker.requests.produce.admission import Produce
+from odradek.broker.requests.produce.overtaking import note_refusal
+from odradek.broker.requests.produce.responses import respond
+from odradek.broker.requests.produce.verification import wait_for_verification
+from odradek.broker.requests.quota_call import is_limited, share_time
+from odradek.broker.requests.read_ahead import Terms
+from odradek.log.producers.entry import NUM_BATCHES_TO_RETAIN
 from odradek.log.records.append_types import AppendOrigin
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.log.records.traits import REFUSED
+from odradek.network.server.requests.request import Request
 
 _CLIENT: Final = AppendOrigin.CLIENT
-_IS_AHEAD: Final = attrgetter("request.is_ahead")
-
-Waits = list[tuple[Route, list[Waiter]]]
-"""The written batches that wait for the replicas or for a sync, in log order for each partition."""
-
-_KNOWS_ABORTABLE_VERSION: Final = 11
-_ADDS_PARTITIONS_VERSION: Final = 12
+_PARTITION_BYTES: Final = 3 << 10
+"""An estimate of a partition's outcome, its wait in the purgatory, and its part of the response."""
 
 
-def is_ready(broker: BrokerContext, produce: Produce) -> bool:
-    """Whether a request with checked batches can be appended now. If not, it continues by itself. Raises ApiError."""
-    return not (produce.transactional and waits_for_verification(broker, produce, partial(_resume, broker)))
-
-
-def _resume(broker: BrokerContext, produce: Produce) -> None:
-    """A request from the event loop returns there: on another thread, each of its writes would hand over the GIL."""
-    if produce.call is None:
-        produce.request.resume_on_loop(partial(_finish_on_loop, broker, produce))
-    else:
-        finish_alone(broker, produce)
-
-
-def _finish_on_loop(broker: BrokerContext, produce: Produce) -> None:
+def append(
+    broker: BrokerContext, budget: Budget, began_ns: int, admitted: list[Produce]
+) -> list[tuple[Request, Awaited]]:
+    """Do all that may wait for a disk or for the lock of a log. `began_ns` is 0 without quotas."""
+    replicas, ready, unfinished = broker.replica_manager, [], []
     try:
-        finish_alone(broker, produce)
-    except Exception as error:
-        fail(broker, produce, error)
-    if broker.action_queue.actions:
-        broker.action_queue.run()
-
-
-def finish_alone(broker: BrokerContext, produce: Produce) -> None:
-    """Append one request and respond to it, or hold it. The caller's thread runs the action queue afterwards."""
-    produces, admitted = (produce,), broker.replica_manager.drains.admitted
-    admitted.add(produces)
-    try:
-        if (gate := gate_of(broker)) is None or not gate.holds(produce):
-            finish(broker, produces, append(broker, produces))
+        for produce in admitted:
+            try:
+                if produce.transactional and (cause := wait_for_verification(broker, produce)) is not None:
+                    unfinished.append((produce.request, cause))
+                else:
+                    ready.append(produce)
+            except Exception as error:
+                fail_request(produce.request, broker, error)
+        waits = replicas.appender.append(ready, _CLIENT)
+        if began_ns:
+            share_time([produce.request for produce in ready], began_ns)
+        for produce in ready:
+            if produce.has_failed:
+                _note_failures(produce)
+            if produce.waiting or produce.request.is_ahead:  # the latter's response waits for earlier ones
+                _begin_wait(broker, budget, produce)
+        replicas.appender.await_replicas(ready, waits, partial(respond, broker))
     finally:
-        admitted.discard(produces)
+        replicas.drains.admitted.difference_update(admitted)  # only now can a drain find them in the purgatory
+    return unfinished
 
 
-def _needs_all_replicas(produce: Produce) -> bool:
-    return produce.acks == -1
+def _note_failures(produce: Produce) -> None:
+    """Let the connection remember the batches that were not appended."""
+    for key, route, records in produce.sent():
+        if produce.results[route].error:
+            note_refusal(produce.request.connection, route.tp.topic or key, route.index, records, route.log)
 
 
-def _runs_of(produces: Sequence[Produce]) -> dict[Route, Run]:
-    runs: dict[Route, Run] = {}
-    for produce in produces:
-        produce.runs = runs
-        for topic in produce.topics:
-            for route, batch in topic.batches.items():
-                if route not in runs:
-                    runs[route] = Run(_CLIENT, _needs_all_replicas)
-                runs[route].batches[produce] = batch
-        if produce.guards:
-            for route in produce.guards.keys() & runs.keys():
-                runs[route].guards = {**runs[route].guards, produce: produce.guards[route]}
-    return runs
+def _begin_wait(broker: BrokerContext, budget: Budget, produce: Produce) -> None:
+    """Free the request's records, and read on."""
+    request = produce.request
+    terms = None if budget.may_block else _terms_of(broker, produce)
+    if produce.waiting:
+        request.local_done_ns = request.local_done_ns or request.responder.now_ns()
+    request.drop_body(produce.results if produce.acks else (), traced_fields(request))  # isolation needs its routes
+    del produce.row, produce.batches, produce.transactional
+    if terms is not None:
+        broker.read_ahead.pass_over(request, terms)
 
 
-def append(broker: BrokerContext, produces: Sequence[Produce]) -> Waits:
-    """Write the admitted batches and note the failures; `finish` must follow."""
-    appender = broker.replica_manager.appender
-    availability = appender.availability
-    fence = availability.fence
-    waits: Waits = []
-    for route, run in _runs_of(produces).items():
-        # To the partition that the batches were checked for, which a topic of the same name may have replaced since.
-        if not appender.append_run(route.tp, run, route.partition) and (waiters := waiters_of(run)):
-            waits.append((route, waiters))
-        if run.aside:
-            for produce in filter(run.has_failed, run.aside):
-                produce.failures[route] = appender.result_of(run, produce)
-        run.batches.clear()
-    if availability.fence == fence:
-        return waits
-    return _fail_late(produces, waits, availability, fence)
+def terms_if_certain(broker: BrokerContext, produce: Produce) -> Terms | None:
+    """Before the append. A failure with acks=0 closes the connection, and a transaction may need a verification."""
+    return _terms_of(broker, produce) if produce.acks and not produce.transactional else None
 
 
-def _fail_late(produces: Sequence[Produce], waits: Waits, availability: Availability, fence: int) -> Waits:
-    """Fail the partitions that were fenced since `fence`, also those that were written before the call that hung.
-
-    A coordinator's writes need no such check: they wait for the replicas, which have a new leader.
-    """
-    late = set()
-    for produce in produces:
-        for topic in produce.topics:
-            for route in topic.batches:
-                if availability.is_fenced(route.tp, route.partition, fence):
-                    late.add(route)
-                    produce.failures.setdefault(route, PartitionAppendResult(ErrorCode.NOT_LEADER_OR_FOLLOWER))
-    return [(route, waiters) for route, waiters in waits if route not in late]
-
-
-def finish(broker: BrokerContext, produces: Sequence[Produce], waits: Waits) -> None:
-    """Respond to each request, now or when its batches in `waits` are replicated, have failed or have timed out."""
-    if not waits:
-        for produce in filter(_IS_AHEAD, produces):  # its response waits for earlier ones
-            begin_wait(broker, produce)
-        respond_to_all(broker, produces)
-        return
-    by_timeout: dict[tuple[Route, int, int], list[Any]] = {}
-    for route, waiters in waits:
-        for waiter in waiters:
-            produce = waiter.sender
-            if produce.acks:
-                produce.waiting += 1
-                by_timeout.setdefault((route, produce.timeout_ms, produce.acks), []).append(waiter)
-    done, now_ns = [], produces[0].request.responder.now_ns()
-    for produce in produces:
-        if produce.waiting or produce.request.is_ahead:
-            begin_wait(broker, produce)
-        if produce.waiting:
-            produce.request.local_done_ns = produce.request.local_done_ns or now_ns
-        else:
-            done.append(produce)
-    appender, lock = broker.replica_manager.appender, threading.Lock()
-    for (route, timeout_ms, acks), waiting in by_timeout.items():
-        appender.await_replication(route.tp, waiting, timeout_ms, partial(_on_replicated, broker, lock, route), acks)
-    respond_to_all(broker, done)
-
-
-def _on_replicated(
-    broker: BrokerContext, lock: threading.Lock, route: Route, waiters: list[Any], error: ErrorCode
-) -> None:
-    """`lock` guards the requests of these waiters, whose partitions may complete on different threads."""
-    done = []
-    with lock:
-        for _, produce in waiters:
-            if error:
-                result = broker.replica_manager.appender.result_of(produce.runs[route], produce)
-                result.error = error
-                produce.failures[route] = result
-            produce.waiting -= 1
-            if not produce.waiting:
-                done.append(produce)
-    if done:
-        respond_to_all(broker, done)
-
-
-def waits_for_verification(broker: BrokerContext, produce: Produce, resume: Callable[[Produce], None]) -> bool:
-    """False if the request can be appended now. Otherwise `resume` gets it after the verdict, on any thread.
-
-    Raises ApiError.
-    """
-    transactional_id, version = produce.transactional_id, produce.request.header.api_version
-    if transactional_id is None or not may_write(
-        broker, produce.request, ResourceType.TRANSACTIONAL_ID, transactional_id
+def _terms_of(broker: BrokerContext, produce: Produce) -> Terms | None:
+    """Returns None if the next request has to wait for this one's response."""
+    request, quotas, depth = produce.request, broker.quotas, broker.read_ahead.depth
+    if produce.has_failed or (
+        quotas.is_active and (is_limited(request, quotas.produce) or is_limited(request, quotas.request))
     ):
-        raise ApiError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
-    adds_partitions = version >= _ADDS_PARTITIONS_VERSION
-    routes, batches = {}, {}
-    for route, records in produce.transactional.items():
-        if route not in produce.failures:
-            routes[route.tp], batches[route.tp] = route, records
-
-    def proceed(guards: Guards, errors: Errors) -> None:
-        produce.guards = {routes[tp]: guard for tp, guard in guards.items()}
-        for tp, error in errors.items():
-            shown = producer_error(error, version >= _KNOWS_ABORTABLE_VERSION, adds_partitions)
-            text = None if shown is error else f"Unable to verify the partition has been added: {error.name}"
-            produce.fail(routes[tp], PartitionAppendResult(shown, error_message=text))
-        if is_waiting:
-            resume(produce)
-
-    is_waiting = False
-    questions: list[Question] = []
-    get_log = broker.replica_manager.partitions.get_log
-    verify_batches(questions.append, get_log, transactional_id, batches, proceed, adds_partitions)
-    for question in questions:
-        if not adds_partitions and broker.txn_coordinator.confirms(question):
-            broker.transaction_verifier.confirm(question)  # this broker is the coordinator, so it sends no request
-        else:
-            is_waiting = True
-            (broker.partition_adder.add if adds_partitions else broker.transaction_verifier.verify)(question)
-    return is_waiting
+        return None
+    for batch in produce.batches.values():
+        if batch.traits & REFUSED:
+            return None
+        if depth > NUM_BATCHES_TO_RETAIN and batch.producer_id >= 0:  # only those are recognized in a retry
+            depth = NUM_BATCHES_TO_RETAIN
+    kept_bytes = 0
+    for name, _, routes in produce.topics:
+        kept_bytes += _PARTITION_BYTES * (len(routes) or 1) + 2 * len(name)
+    return kept_bytes, depth

@@ -2,10 +2,10 @@
 
 | It waits for | Decided by | If the wait is in vain, or no hold is available |
 |---|---|---|
-| a partition that this broker has yet to learn of | `holds_for_partitions` | the partition is unknown |
+| a partition that this broker has yet to learn of | `wait_for_partitions` | the partition is unknown |
 | an `Obstacle` of a partition that this broker leads | `Gate` | the obstacle decides |
 | a planned change of the partition's leader, which is also an `Obstacle` | `Gate` | the append takes its course |
-| a sign that this broker has not been replaced | `Isolation`, which holds it | its connection is closed |
+| a sign that this broker has not been replaced | `wait_to_write` | its connection is closed |
 
 A held request blocks its connection, and is later dispatched again whole. So the decision comes before any of its
 partitions is appended, and before any request behind it is gathered.
@@ -16,16 +16,18 @@ After the expiry of the broker's session, the gate also makes a request with `ac
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Hashable
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.broker.replication.leader_appender import Guard
 from odradek.broker.replication.partition import Partition
-from odradek.broker.requests.holds.topics import holds_for_news, is_known
+from odradek.broker.requests.contract import Awaited
+from odradek.broker.requests.gates.isolation import wait_to_write
+from odradek.broker.requests.holds.topics import is_known, news_wait
+from odradek.broker.requests.kept.routes import Route, Routes
 from odradek.broker.requests.produce.admission import Produce
 from odradek.broker.requests.produce.overtaking import idempotent_batch
-from odradek.broker.requests.produce.routes import Route, Routes
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.partition.leader_appends import is_stored
 from odradek.log.records.append_types import refused
@@ -67,7 +69,7 @@ class Gate:
     def __init__(self, broker: BrokerContext, guard: Guard | None) -> None:
         self._holds, self._news = broker.holds, broker.client_faults
         self._guard, self._pauses = guard, broker.replica_manager.drains.pauses
-        self._isolation = broker.isolation
+        self._broker = broker
         self._passed_bytes = 0
 
     def _obstacle(self, partition: Partition, acks: int, size: int) -> Obstacle | None:
@@ -84,42 +86,38 @@ class Gate:
 
     def passes(self, produce: Produce) -> bool:
         """Whether the request meets no obstacle. If it meets one, nothing else has changed."""
-        self._raise_acks(produce)
-        return not (self._is_doubted(produce) or self._obstacles(produce))
+        return not (self._doubt(produce) or self._obstacles(produce))
 
-    def holds(self, produce: Produce) -> bool:
-        """Whether the request is held. If not, the caller appends it, with the batches that have met a refusal."""
-        if self._is_doubted(produce):
-            self._isolation.hold(produce.request, produce.timeout_ms)
-            return True
-        self._raise_acks(produce)
-        if not (obstacles := self._obstacles(produce)):
-            return False
+    def wait_of(self, produce: Produce) -> Awaited | None:
+        """None if the caller appends the request, with the batches that have met a refusal."""
+        if (doubt := self._doubt(produce)) is not None or not (obstacles := self._obstacles(produce)):
+            return doubt
         causes = {each.key: each.has_ended for each in obstacles.values()}
-        if self._holds.hold(produce.request, causes, sender=_writer_of(produce), is_contested=True):
-            return True
+        if hold := self._holds.wait(produce.request, causes, sender=_writer_of(produce), is_contested=True):
+            return hold
         refusals = {route: each.refusal for route, each in obstacles.items() if each.refusal is not None}
         for refusal in (each for each in refusals.values() if self._news.is_new(each.message)):
             logger.warning("refusing producers that cannot wait: %s", refusal)
-        for batches in (topic.batches for topic in produce.topics):
-            for route in refusals.keys() & batches.keys():
-                log = None if route.partition is None else route.partition.log
-                if log is not None and not is_stored(log, batches[route]):
-                    batches[route] = refused(batches[route].data, refusals[route])
-            self._passed_bytes += sum(len(each.data) for each in batches.values() if not each.traits & REFUSED)
-        return False
+        batches = produce.batches
+        for route, refusal in refusals.items():
+            if (log := route.log) is not None and not is_stored(log, batches[route]):
+                batches[route] = refused(batches[route].data, refusal)
+        self._passed_bytes += sum(len(each.data) for each in batches.values() if not each.traits & REFUSED)
+        return None
 
-    def _is_doubted(self, produce: Produce) -> bool:
-        return produce.acks != 0 and any(map(self._isolation.doubts, _partitions_of(produce)))
-
-    def _raise_acks(self, produce: Produce) -> None:
-        if produce.acks == 1 and any(map(self._isolation.awaits_isr, _partitions_of(produce))):
+    def _doubt(self, produce: Produce) -> Awaited | None:
+        """The wait for a sign that this broker has not been replaced."""
+        broker, partitions = self._broker, [route.partition for route in produce.batches if route.partition]
+        if produce.acks and (doubt := wait_to_write(broker, produce.request, partitions, produce.timeout_ms)):
+            return doubt
+        if produce.acks == 1 and any(map(broker.isolation.awaits_isr, partitions)):
             produce.acks, produce.timeout_ms = -1, produce.timeout_ms if produce.timeout_ms > 0 else _ISR_WAIT_MS
+        return None
 
     def _obstacles(self, produce: Produce) -> dict[Route, Obstacle]:
         """A request that has none counts as passed."""
         found, size = {}, 0
-        for route, batch in (each for topic in produce.topics for each in topic.batches.items()):
+        for route, batch in produce.batches.items():
             if route.partition is not None and not batch.traits & REFUSED:
                 size += len(batch.data)
                 if (obstacle := self._obstacle(route.partition, produce.acks, size)) is not None:
@@ -129,22 +127,17 @@ class Gate:
         return found
 
 
-def _partitions_of(produce: Produce) -> Iterator[Partition]:
-    return filter(None, (route.partition for topic in produce.topics for route in topic.batches))
-
-
-def holds_for_partitions(broker: BrokerContext, routes: Routes, produce: Produce) -> bool:
-    """Whether a request with `failures` is held. Nothing of it has been appended."""
+def wait_for_partitions(broker: BrokerContext, routes: Routes, produce: Produce) -> Awaited | None:
+    """For a request that `has_failed`. Nothing of it has been appended."""
     missing = {
-        key: index
-        for key, _, _, _, sent in produce.topics
-        for index in sent
-        if index >= 0 and not is_known(routes.snapshot, key, index)
+        key: route.index
+        for key, route, _ in produce.sent()
+        if route.index >= 0 and not is_known(routes.snapshot, key, route.index)
     }
     unknown = [(key, index) for key, index in missing.items() if _may_come(broker, produce, key)]
     if not unknown or _is_denied(broker, produce):
-        return False
-    return holds_for_news(broker, produce.request, unknown, _writer_of(produce))
+        return None
+    return news_wait(broker, produce.request, unknown, _writer_of(produce))
 
 
 def _writer_of(produce: Produce) -> Hashable:
@@ -154,7 +147,7 @@ def _writer_of(produce: Produce) -> Hashable:
     """
     if produce.acks == 0:
         return None
-    batch = idempotent_batch(next(records for topic in produce.topics for records in topic.sent.values()))
+    batch = idempotent_batch(next(records for _, _, records in produce.sent()))
     return produce.request.connection.id if batch is None else batch.producer_id
 
 
@@ -174,10 +167,10 @@ def _may_come(broker: BrokerContext, produce: Produce, topic: str | bytes) -> bo
 
 def _is_denied(broker: BrokerContext, produce: Produce) -> bool:
     """An unknown topic id has no name to authorize, so its sender must at least be allowed to write some topic."""
-    authorizer, connection, name = broker.authorizer, produce.request.connection, produce.transactional_id
+    authorizer, connection, name = broker.authorizer, produce.request.connection, produce.row[0]
     if authorizer.allows_everything:
         return False
-    errors = {each.error for each in produce.failures.values()}
+    errors = {each.error for each in produce.results.values()}
     if ErrorCode.TOPIC_AUTHORIZATION_FAILED in errors:
         return True
     if name and not authorizer.authorize(

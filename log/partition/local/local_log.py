@@ -418,10 +418,13 @@ class LocalLog:
             if new_name:
                 fsync_directory(self.directory)
 
-    def sync(self, offset: int) -> None:
-        """`flush` without the indexes, which a recovery rebuilds. Raises `OSError`."""
+    def sync(self, offset: int, since: int | None = None) -> None:
+        """`flush` without the indexes, which a recovery rebuilds. `since` replaces the recovery point.
+
+        Raises `OSError`.
+        """
         with self._lock_of_flushes():
-            segments = self.segments.between(self.recovery_point, offset)
+            segments = self.segments.between(self.recovery_point if since is None else since, offset)
             for segment in segments:
                 self._timed_flush(segment, segment.records.flush)
             if segments and segments[-1] is not self._named:

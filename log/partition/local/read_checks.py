@@ -86,24 +86,26 @@ class RecentReads:
         return True
 
 
-def note_evictions(segment: LogSegment, offset: int, size: int = 0, now_ns: int = 0, may_wait: bool = True) -> range:
-    """Probe the pages that a read of `size` bytes at `offset` can touch, and return their positions.
+def note_evictions(
+    segment: LogSegment, offset: int, size: int = 0, now_ns: int = 0, may_wait: bool = True
+) -> tuple[range, int | None]:
+    """Probe the pages that a read of `size` bytes at `offset` can touch. Returns them, and where the index points.
 
     Call it before the search for the offset, which loads evicted pages and so hides that they were gone. A read that
     `may_wait` can also load the pages of other readers' ranges. Without the time, expired ranges count too.
     """
     ranges = [each for each in segment.checked.valid(now_ns) if may_wait or offset in each.offsets]
     if not ranges:
-        return range(0)
-    if may_wait:
-        segment.offset_index.lookup(offset)  # loads the index
-    if (batch := segment.offset_index.positions_around(offset)) is None:
-        if segment.size > _SMALL_SEGMENT_BYTES and not may_wait:
-            return range(0)
-        batch = range(segment.size)
+        return range(0), None
+    if (batch := segment.offset_index.positions_around(offset, may_wait)) is not None:
+        start = batch.start
+    elif segment.size <= _SMALL_SEGMENT_BYTES:
+        batch, start = range(segment.size), None
+    else:
+        return range(0), None
     positions = range(batch.start, batch.stop + size + (_SYSTEM_READAHEAD_BYTES if may_wait else 0))
     _probe(segment, segment.records.open(), ranges, positions)
-    return positions
+    return positions, start
 
 
 def _probe(segment: LogSegment, file: OpenFile, ranges: list[Checked], positions: range) -> None:
@@ -137,14 +139,14 @@ class CheckedRead:
     ) -> SegmentRead | FetchDataInfo | None:
         """Return what `LogSegment.read` finds below `stop`, or `MUST_WAIT`. Raises `CorruptRecordError`."""
         segment = self.segment
-        probed = note_evictions(segment, self.offset, max_size, self.now_ns, may_wait)
+        probed, start = note_evictions(segment, self.offset, max_size, self.now_ns, may_wait)
         # A repeated read, and one of a damaged segment, neither uses nor displaces the ranges of other readers.
         ranges = CheckedRanges() if is_repeated or self.stop < self.end[1] else segment.checked
         known = ranges.around(self.offset, self.now_ns) if probed else None
         if known is None and not may_wait:
             return MUST_WAIT
 
-        found = segment.read(self.offset, max_size, max_position, min_one_message=min_one_message)
+        found = segment.read(self.offset, max_size, max_position, min_one_message=min_one_message, start=start)
         if found is None or not found.records.size:
             return found
         # A batch that does not fit is left out or of no use, so only its header counts.

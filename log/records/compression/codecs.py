@@ -2,33 +2,32 @@
 
 Written: gzip one member; snappy in the xerial stream framing; lz4 frames of independent 64 KiB blocks; zstd one frame.
 Read: additionally one bare snappy block, lz4 frames of any block size, several gzip members or zstd frames.
-The readers are in `readers.py` and `expansion.py`.
+The readers are in `expansion.py`.
 """
 
 from __future__ import annotations
 
 import struct
 import zlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from enum import IntEnum
 from typing import Any, Protocol
 
 import cramjam
 import lz4.block
+import zstandard
 
 from odradek.log.errors import RecordTooLargeError, UnknownCompressionError
 from odradek.log.records.batch import Buffer
-from odradek.log.records.compression.expansion import EXPANDERS, join
+from odradek.log.records.compression.expansion import Pieces, expand
 from odradek.log.records.compression.readers import (
     LZ4_BLOCK,
     LZ4_HEADER,
     LZ4_STORED,
-    READERS,
     XERIAL_HEADER,
     OverLimit,
-    read_lz4,
-    zstd,
 )
+from odradek.log.records.core import Reader
 
 DECOMPRESSION_LIMIT = 128 * 1024 * 1024
 """What one batch sent by a client may expand to, in bytes."""
@@ -84,7 +83,7 @@ def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
         case Codec.LZ4:
             return _compress_lz4(data, 9 if level is None else level)
         case Codec.ZSTD:
-            return zstd.compress(data, level=3 if level is None else level)
+            return zstandard.compress(data, 3 if level is None else level)
     raise UnknownCompressionError(f"unknown compression codec {codec}")
 
 
@@ -97,13 +96,17 @@ def decompress(codec: int, data: Buffer, limit: int = DECOMPRESSION_LIMIT, *, ch
     """
     if codec_for(codec) is Codec.NONE:
         return bytes(data)
-    if codec == Codec.LZ4 and not check_lz4_header:
-        plain = join(read_lz4(data, limit, check_header=False), limit, True)
-    else:
-        plain = EXPANDERS[codec](data, limit, True)
+    plain = expand(Reader(memoryview(data)), codec, limit, codec == Codec.LZ4 and check_lz4_header, False)
     if plain is None:
-        raise _too_large(limit)
+        raise too_large(limit)
     return plain
+
+
+def pieces_of(codec: int, data: Buffer, limit: int) -> Iterator[Buffer]:
+    """What `decompress` joins, for a codec other than none. Raises DecompressionError and OverLimit."""
+    pieces = Pieces(Reader(memoryview(data)), codec, limit, codec == Codec.LZ4)
+    while (piece := pieces.next()) is not None:
+        yield memoryview(piece)
 
 
 class Room(Protocol):
@@ -136,15 +139,15 @@ def decompress_into(codec: int, data: Buffer, room: Room, at: int, limit: int = 
     Raises as :func:`decompress` does.
     """
     try:
-        for chunk in (data,) if codec_for(codec) is Codec.NONE else READERS[codec](data, limit):
+        for chunk in (data,) if codec_for(codec) is Codec.NONE else pieces_of(codec, data, limit):
             room.space(at, len(chunk))[: len(chunk)] = chunk
             at += len(chunk)
     except OverLimit:
-        raise _too_large(limit) from None
+        raise too_large(limit) from None
     return at
 
 
-def _too_large(limit: int) -> RecordTooLargeError:
+def too_large(limit: int) -> RecordTooLargeError:
     return RecordTooLargeError(f"the compressed records expand to more than {limit} bytes")
 
 

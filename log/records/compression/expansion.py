@@ -1,227 +1,203 @@
-"""Decompresses the records of a batch at the lowest cost per call. All functions are thread-safe.
-
-`EXPANDERS[codec](payload, limit)` returns the records, or None if they exceed `limit` bytes. It raises
-DecompressionError for a damaged payload. The work stops within one block of the limit.
-
-A limit of at most `QUICK_LIMIT` marks a caller that must not be delayed, such as the event loop. That caller also gets
-None for a payload that is expensive for its output (many tiny frames or blocks, or lz4 block checksums; no client sends
-these), and repeats the call elsewhere with a larger limit. With `thorough`, only the size decides at any limit.
-
-Each expander decodes the usual framing, one frame or block, in a single call of the library. Everything else, including
-every fault, goes to `readers.py`, which defines what is valid.
-"""
+# cython: wraparound=False, initializedcheck=False
+"""Expands a payload of any codec. `expansion.pxd` types it, since a small block's framing costs more than the block."""
 
 from __future__ import annotations
 
-import struct
-import threading
-import zlib
-from collections.abc import Callable, Iterator
-from functools import lru_cache
-from typing import Protocol
+from typing import TYPE_CHECKING, Any
 
 import cramjam
 import lz4.block
-import lz4.frame
 
-from odradek.log.errors import DecompressionError, UnknownCompressionError
-from odradek.log.records.batch import Buffer
+from odradek.log.errors import DecompressionError, InvalidRecordError, UnknownCompressionError
+from odradek.log.records import slices
 from odradek.log.records.compression.readers import (
     LZ4_BLOCK,
     LZ4_HEADER,
-    LZ4_STORED,
     MAX_PIECE,
-    XERIAL_HEADER,
     XERIAL_MAGIC,
-    ZSTD_SLICE,
     OverLimit,
     lz4_header,
     read_gzip,
-    read_lz4,
-    read_snappy,
     read_zstd,
-    zstd,
+    xxh32,
 )
+from odradek.log.records.core import Reader
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from odradek.log.records.batch import Buffer
 
 QUICK_LIMIT = 1024 * 1024
+"""A limit up to this marks a caller that must not be delayed, such as the event loop."""
 # A quick caller gets so many pieces, and one more for each so many bytes of output.
-_FREE_PIECES = 4
-_BYTES_PER_PIECE = 2048
+_FREE_PIECES, _BYTES_PER_PIECE = 4, 2048
+
+_GZIP, _SNAPPY, _LZ4, _ZSTD = 1, 2, 3, 4
+_MAX_COPIED = 4096
+"""A copy of so many bytes costs less than a view."""
+_MAX_PIECE, _LZ4_BLOCK = MAX_PIECE, LZ4_BLOCK
+_XERIAL_MAGIC = int.from_bytes(XERIAL_MAGIC, signed=True)
+_PLAIN_LZ4 = int.from_bytes(LZ4_HEADER)
+_snappy_size, _snappy_block = cramjam.snappy.decompress_raw_len, cramjam.snappy.decompress_raw
+_lz4_block = lz4.block.decompress
+_FAULTS = InvalidRecordError, cramjam.DecompressionError, lz4.block.LZ4BlockError
 
 
-class Expander(Protocol):
-    def __call__(self, payload: Buffer, limit: int, thorough: bool = False, /) -> bytes | None: ...
+class Pieces:
+    """The expanded bytes of what remains for `reader`, at least one piece for each frame or block.
 
+    Raises DecompressionError for a damaged payload, and OverLimit within one block of `limit`. With `checks_headers`
+    it refuses the stream headers of snappy and the frame header of lz4 that Java's readers refuse.
+    """
 
-def _is_quick(limit: int, thorough: bool) -> bool:
-    return limit <= QUICK_LIMIT and not thorough
+    def __init__(self, reader: Reader, codec: int, limit: int, checks_headers: bool) -> None:
+        self.open(reader, codec, limit, checks_headers)
 
+    def open(self, reader: Reader, codec: int, limit: int, checks_headers: bool) -> None:
+        self.reader = reader
+        self.start = reader.at
+        self.codec = codec
+        self.limit = limit
+        self.checks_headers = checks_headers
+        self.stream: Iterator[Buffer] | None = None
+        self.rest: memoryview | None = None
+        if codec == _GZIP:
+            self.stream = read_gzip(reader.source[reader.at : reader.end], limit)
+        elif codec == _ZSTD:
+            self.stream = read_zstd(reader.source[reader.at : reader.end], limit)
+        elif not _SNAPPY <= codec <= _LZ4:
+            raise UnknownCompressionError(f"unknown compression codec {codec}")
 
-def join(pieces: Iterator[Buffer], limit: int, thorough: bool) -> bytes | None:
-    """The output of a reader as an expander's result."""
-    quick = _is_quick(limit, thorough)
-    parts: list[Buffer] = []
-    size = 0
-    try:
-        for piece in pieces:
-            parts.append(piece)
-            size += len(piece)
-            if quick and len(parts) > _FREE_PIECES + size // _BYTES_PER_PIECE:
-                return None
-    except OverLimit:
-        return None
-    if size > MAX_PIECE:
-        # bytes.join releases the GIL only if all parts are of type bytes.
-        for index, part in enumerate(parts):
-            parts[index] = bytes(part)
-    return b"".join(parts)
-
-
-def _expand_gzip(payload: Buffer, limit: int, thorough: bool = False, /) -> bytes | None:
-    if len(payload) <= MAX_PIECE:
-        member = zlib.decompressobj(31)
+    def next(self) -> Buffer | None:
+        """None after the last."""
         try:
-            plain = member.decompress(payload, limit + 1 if limit < MAX_PIECE else MAX_PIECE)
-        except zlib.error as e:
-            raise DecompressionError(f"gzip: {e}") from None
-        if len(plain) > limit:
+            return self._next()
+        except _FAULTS as error:
+            raise self._damage(error) from None
+
+    def join(self, is_quick: bool) -> bytes | None:
+        """All pieces, or None if they exceed the limit.
+
+        A quick caller also gets None for many tiny frames or blocks, which no client sends, and tries again elsewhere.
+        """
+        try:
+            first = self._next()
+            if first is None:
+                return b""
+            piece = self._next()
+            if piece is None:
+                return first if type(first) is bytes else bytes(first)
+            parts = [first]
+            size = len(first)
+            while piece is not None:
+                parts.append(piece)
+                size += len(piece)
+                if is_quick and len(parts) > _FREE_PIECES + size // _BYTES_PER_PIECE:
+                    return None
+                self.reader.step()
+                piece = self._next()
+        except OverLimit:
             return None
-        if member.eof and not member.unused_data:
-            return plain
-    return join(read_gzip(payload, limit), limit, thorough)
+        except _FAULTS as error:
+            raise self._damage(error) from None
+        if size > _MAX_PIECE:  # bytes.join releases the GIL only if all parts are of type bytes
+            for index in range(len(parts)):
+                parts[index] = bytes(parts[index])
+                slices.let_others_run()
+        return b"".join(parts)
 
+    def _next(self) -> Buffer | None:
+        if self.stream is not None:
+            return next(self.stream, None)
+        return self._next_lz4() if self.codec == _LZ4 else self._next_snappy()
 
-_xerial_start = struct.Struct(">8s8xi").unpack_from
-_XERIAL_START = len(XERIAL_HEADER) + 4
-_snappy_size, _snappy_decompress = cramjam.snappy.decompress_raw_len, cramjam.snappy.decompress_raw
+    def _damage(self, error: Exception) -> DecompressionError:
+        reason = "the stream ends early" if isinstance(error, InvalidRecordError) else str(error)
+        return DecompressionError(("lz4: " if self.codec == _LZ4 else "snappy: ") + reason)
 
+    def _take(self, size: int) -> Buffer:
+        at = self.reader.skip(size)
+        if size <= _MAX_COPIED:
+            return slices.copy_of(self.reader.data, at, size)
+        return self.reader.source[at : at + size]
 
-def _expand_snappy(payload: Buffer, limit: int, thorough: bool = False, /) -> bytes | None:
-    if len(payload) > _XERIAL_START:
-        magic, size = _xerial_start(payload)
-        if magic != XERIAL_MAGIC or size == len(payload) - _XERIAL_START:
-            block = payload[_XERIAL_START:] if magic == XERIAL_MAGIC else payload
-            try:
-                size = _snappy_size(block)
-                if size <= limit and size <= MAX_PIECE and size <= 64 * len(block):
-                    return bytes(_snappy_decompress(block))
-            except cramjam.DecompressionError:
-                pass
-    return join(read_snappy(payload, limit), limit, thorough)
+    def _spend(self, size: int) -> None:
+        if size > self.limit:
+            raise OverLimit
+        self.limit -= size
 
-
-_lz4_start = struct.Struct("<7sI").unpack_from
-_lz4_sized_start = struct.Struct("<15sI").unpack_from
-_lz4_word = struct.Struct("<I").unpack_from
-_lz4_decompress = lz4.block.decompress
-_LZ4_HAS_CONTENT_SIZE = 0x08
-
-
-@lru_cache(1024)
-def _lz4_layout(header: bytes) -> tuple[int, int, bool]:
-    return lz4_header(memoryview(header), True)
-
-
-def _expand_lz4(payload: Buffer, limit: int, thorough: bool = False, /) -> bytes | None:
-    plain: bytes | None
-    try:
-        header, size = _lz4_start(payload)
-        if header[4] & _LZ4_HAS_CONTENT_SIZE:
-            header, size = _lz4_sized_start(payload)
-        start, block_max, block_checksums = _lz4_layout(header)
-        start += 4
-        if block_checksums:
-            if _is_quick(limit, thorough):
-                return None
-        elif 0 < size <= block_max and not _lz4_word(payload, start + size)[0]:
-            plain = _lz4_decompress(payload[start : start + size], block_max)
-            return plain if len(plain) <= limit else None
-        elif 0 < (stored := size - LZ4_STORED) <= block_max and not _lz4_word(payload, start + stored)[0]:
-            return bytes(payload[start : start + stored]) if stored <= limit else None
-        elif header == LZ4_HEADER and (plain := _whole_lz4_frame(payload, limit)) is not None:
-            return plain
-    except (struct.error, RuntimeError, lz4.block.LZ4BlockError):
-        pass
-    return join(read_lz4(payload, limit), limit, thorough)
-
-
-def _whole_lz4_frame(payload: Buffer, limit: int) -> bytes | None:
-    """Decodes a frame of several blocks that begins with `LZ4_HEADER`. None if it might exceed `limit` or is cut."""
-    position, capacity, most = len(LZ4_HEADER), 0, min(limit, MAX_PIECE)
-    while word := _lz4_word(payload, position)[0]:
-        position += 4 + (word & ~LZ4_STORED)
-        capacity += LZ4_BLOCK
-        # Tiny blocks are left to the reader, which counts them.
-        if capacity > most or capacity > LZ4_BLOCK + 256 * position:
+    def _next_snappy(self) -> Buffer | None:
+        """One bare block, or streams in the xerial framing: a header, and blocks behind their lengths."""
+        reader = self.reader
+        if self.rest is not None:
+            piece, self.rest = self.rest[:_MAX_PIECE], self.rest[_MAX_PIECE:] or None
+            return piece
+        if reader.at == self.start:
+            if reader.at == reader.end:
+                raise DecompressionError("snappy: no data")
+            if reader.end - reader.at < 16 or reader.fixed(8) != _XERIAL_MAGIC:
+                reader.seek(self.start, reader.end)
+                return self._snappy(reader.end - reader.at)
+            self._end_xerial_header(True)
+        if reader.at == reader.end:
             return None
-    if capacity <= LZ4_BLOCK:
-        return None
-    context = lz4.frame.create_decompression_context()
-    plain, read, is_complete = lz4.frame.decompress_chunk(context, payload[: position + 4], max_length=capacity)
-    return plain if is_complete and read == position + 4 else None
+        size = reader.fixed(4)
+        if size != _XERIAL_MAGIC >> 32:
+            return self._snappy(size)
+        self._end_xerial_header(reader.fixed(4) == _XERIAL_MAGIC & 0x7FFFFFFF)
+        return b""
 
+    def _end_xerial_header(self, has_magic: bool) -> None:
+        if (self.reader.fixed(8) >> 32 < 1 or not has_magic) and self.checks_headers:
+            raise DecompressionError("snappy: a stream header has an unknown magic number or version")
 
-_ZSTD_MAGIC = 0xFD2FB528
-_ZSTD_SINGLE_SEGMENT = 0x20
-_ZSTD_SIZE_FLAGS = 0xC0 | _ZSTD_SINGLE_SEGMENT
-_ZSTD_MAX_WINDOW = 8 * 1024 * 1024
-_ZSTD_MAX_KEPT = 512 * 1024
-"""A context that streamed more than this is dropped, because it keeps a copy of the output."""
-_zstd_start = struct.Struct("<IB").unpack_from
-_zstd_frame_size = zstd.get_frame_size
+    def _snappy(self, size: int) -> Buffer | None:
+        block = self._take(size)
+        announced = _snappy_size(block)
+        self._spend(announced)
+        if announced > 64 * size:  # a block holds at most 64 output bytes for three input bytes
+            raise DecompressionError("snappy: a block claims more than it can hold")
+        plain: Any = _snappy_block(block)  # a buffer
+        if announced <= _MAX_PIECE:
+            return plain  # type: ignore[no-any-return]
+        self.rest = memoryview(plain)
+        return self._next_snappy()
 
-
-class _ZstdContext(threading.local):
-    """A reusable context for each thread. The standard library's decompressor cannot be reused after a frame."""
-
-    decompress: Callable[[Buffer, int], bytes] | None = None
-    content_size: Callable[[Buffer], int]
-    error: type[Exception] = zstd.ZstdError
-
-    def open(self) -> Callable[[Buffer, int], bytes] | None:
-        """None if zstandard has an older libzstd than the reader, since that may accept more damaged frames."""
-        import zstandard  # at the first use, because it takes memory
-
-        if zstd.zstd_version_info > zstandard.ZSTD_VERSION:
+    def _next_lz4(self) -> Buffer | None:
+        """One frame. Kafka's reader does not check a content checksum, and looks at nothing behind the end mark."""
+        reader = self.reader
+        if reader.at == self.start:
+            self.block_max = _LZ4_BLOCK
+            self.has_checksums = False
+            if (header := reader.fixed(7)) != _PLAIN_LZ4:
+                reader.skip(8 if header >> 16 & 0x08 else 0)  # the content size
+                layout = lz4_header(reader.bytes_at(self.start, reader.at - self.start), self.checks_headers)
+                self.block_max, self.has_checksums = layout
+        word = self._little_endian()
+        if not word:
             return None
-        self.content_size, self.error = zstandard.frame_content_size, zstandard.ZstdError
-        self.decompress = zstandard.ZstdDecompressor(max_window_size=_ZSTD_MAX_WINDOW).decompress
-        return self.decompress
+        size = word & 0x7FFFFFFF
+        if size > self.block_max:
+            raise DecompressionError("lz4: invalid block length")
+        piece = self._take(size)
+        if self.has_checksums and self._little_endian() != xxh32(piece):
+            raise DecompressionError("lz4: wrong block checksum")
+        if word == size:  # or the block is stored as it is
+            piece = _lz4_block(piece, self.block_max)  # an upper bound, which declares that no size precedes the block
+        self._spend(len(piece))
+        return piece
+
+    def _little_endian(self) -> int:
+        at = self.reader.skip(4)
+        word = 0
+        for index in range(4):
+            word = word << 8 | self.reader.data[at + 3 - index]
+        return word
 
 
-_zstd_context = _ZstdContext()
-
-
-def _expand_zstd(payload: Buffer, limit: int, thorough: bool = False, /) -> bytes | None:
-    context = _zstd_context
-    most = limit if limit < MAX_PIECE else MAX_PIECE
-    try:
-        magic, flags = _zstd_start(payload)
-        # zstandard ignores what follows a frame, and allocates any size that a frame declares.
-        if (
-            magic == _ZSTD_MAGIC
-            and _zstd_frame_size(payload) == len(payload)
-            and (decompress := context.decompress or context.open())
-        ):
-            if not flags & _ZSTD_SIZE_FLAGS:
-                context.decompress = None
-                plain = decompress(payload, most)
-                if len(plain) <= _ZSTD_MAX_KEPT:
-                    context.decompress = decompress
-                return plain
-            size = context.content_size(payload)
-            if size > limit and not thorough:
-                return None
-            # A frame of known size is decoded without checks of its window. The reader does that up to ZSTD_SLICE.
-            if 0 < size <= most and (flags & _ZSTD_SINGLE_SEGMENT or max(size, len(payload)) <= ZSTD_SLICE):
-                return decompress(payload, most)
-    except (struct.error, zstd.ZstdError, context.error):
-        pass
-    return join(read_zstd(payload, limit), limit, thorough)
-
-
-def _no_codec(payload: Buffer, limit: int, thorough: bool = False, /) -> bytes | None:
-    raise UnknownCompressionError("codec 0 has no decompressor")
-
-
-EXPANDERS: tuple[Expander, ...] = (_no_codec, _expand_gzip, _expand_snappy, _expand_lz4, _expand_zstd)
+def expand(reader: Reader, codec: int, limit: int, checks_headers: bool, is_quick: bool) -> bytes | None:
+    """`Pieces.join` in one call."""
+    pieces = Pieces.__new__(Pieces)  # so the compiled form packs no arguments
+    pieces.open(reader, codec, limit, checks_headers)
+    return pieces.join(is_quick)

@@ -1,1 +1,1 @@
-"""Fast passes over the bytes of batches, in C and in Python, which find facts without building records."""
+"""Fast passes over the bytes of batches, which find facts without building records."""

@@ -1,32 +1,13 @@
-"""The bulk scan: checks stored batches and returns columns of facts, so that callers decode only what they need.
-
-`native` is the C module if it has these functions, and otherwise `python_bulk.py`. All arguments are positional.
-
-`scan_stored(data, following, stop, depth, budget)` passes over the batches of format 2 at the start of `data` while
-they are whole, have the right checksum, and lie in order within the offsets from `following` to before `stop`. It ends
-after `SCAN_BYTES`, counting what it expands, so it holds the GIL for about a millisecond. It returns the size of these
-batches and the columns of `Scan`, and raises InvalidRecordError for a malformed record. Record headers are not read.
-
-`copy_records(records, flags, old_base, has_deltas, base)` copies the records whose flag is not 0, with timestamp
-deltas from `base` (None: the first one's timestamp). It returns them, the base and the largest timestamp; None if a
-record is malformed, out of order or dated before -1. Without `has_deltas` all have the timestamp `old_base`.
-
-`enter_keys(table, recent, start, read, keys, offsets, room, most)` and `find_keys(table, recent, start, read, keys)`
-work on a hash table with linear probing. A slot has 24 bits of the key's hash, the position plus one of the key, and
-its offset. Keys are stored whole behind their length: from position `start` on in `recent`, and before it where
-`read(size, position)` finds them. The first stops before a key once it has added `room`, or `recent` has `most` bytes,
-and returns how many keys it has passed and added. The second returns the offsets, -1 for none. Both pass over None.
-"""
+"""The bulk scan: checks stored batches and returns columns of facts, so that callers decode only what they need."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from functools import cached_property
-from importlib import import_module
-from typing import Any, Final
+from typing import Final
 
-from odradek.log.errors import CorruptRecordError
+from odradek.log.config import MAX_INT64
+from odradek.log.errors import CorruptRecordError, InvalidRecordError
 from odradek.log.records.batch import (
     ATTRIBUTES_OFFSET,
     CONTROL_MASK,
@@ -36,30 +17,19 @@ from odradek.log.records.batch import (
     RecordBatch,
     peek,
 )
-from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT, decompress
-from odradek.log.records.compression.readers import LZ4_BLOCK
+from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT
 from odradek.log.records.old_formats import LegacyBatch
-from odradek.log.records.scan import python_bulk
-from odradek.log.records.scan.python_bulk import NO_KEY, NO_VALUE, ROW, SCAN_BYTES, Columns
-from odradek.log.records.scan.summary import IS_NATIVE
+from odradek.log.records.scan.stored import Chunk, Columns, Order
 from odradek.log.records.stored_checks import verified
 
+HEADERS, KEYS, VALUES = range(3)
+"""The depths of a scan."""
+NO_VALUE, NO_KEY = 1, 2
 IN_TRANSACTION: Final = TRANSACTIONAL_MASK | CONTROL_MASK
-_COLUMNS: Final = ROW.size // 8
-
-native: Any = import_module("odradek.log.records.scan.walk") if IS_NATIVE else None
-if not hasattr(native, "enter_keys"):  # a checkout may have the module of an earlier commit
-    native = python_bulk
-
-
-class _Budget:
-    """What a scan may expand."""
-
-    free_bytes = LZ4_BLOCK
-
-    @staticmethod
-    def expand(codec: int, payload: Buffer) -> bytes:
-        return decompress(codec, payload, STORED_DECOMPRESSION_LIMIT)
+SCAN_BYTES: Final = 256 << 10
+"""A scan of records ends after so many bytes, with those that it expands. That takes about a millisecond."""
+_HEADER_SCAN_BYTES: Final = 1 << 20
+_COLUMNS: Final = 8
 
 
 class Scan:
@@ -67,30 +37,22 @@ class Scan:
 
     The records of batch `i` are those from `starts[i]` to before `starts[i + 1]`. Their columns are empty at the depth
     `HEADERS`, and `values` also at `KEYS`. `bases` has the base offset of each record's batch, and `kinds` is 0 for a
-    record with a key and a value. From `KEYS` on, `heads` has the bytes of each batch that no checksum covers.
+    record with a key and a value. At `KEYS`, `heads` has the bytes of each batch that no checksum covers.
     """
 
-    def __init__(self, data: memoryview, found: tuple[Any, ...]) -> None:
-        size, rows, self.heads, keys, values, offsets, bases, kinds = found
-        self.data = data[:size]
-        self.keys: list[bytes | None] = keys
-        self.values: list[bytes | None] = values
-        self.kinds: bytearray = kinds
-        self.offsets, self.bases = memoryview(offsets).cast("q"), memoryview(bases).cast("q")
-        table = memoryview(rows).cast("q")
-        positions, self.first_offsets, self.last_offsets, self.attributes, *rest = (
-            table[column::_COLUMNS] for column in range(_COLUMNS)
-        )
-        self.max_timestamps, self.producer_ids, self.leader_epochs, starts = rest
-        self._positions, self._starts = positions, starts
-
-    @cached_property
-    def positions(self) -> list[int]:
-        return [*self._positions.tolist(), len(self.data)]
-
-    @cached_property
-    def starts(self) -> list[int]:
-        return [*self._starts.tolist(), len(self.keys)]
+    def __init__(self, data: memoryview, found: Columns) -> None:
+        self.data = data
+        self.keys, self.values = found.keys, found.values
+        self.heads, self.kinds = found.heads.take(), found.kinds.take()
+        self.offsets, self.bases = found.offsets.view(), found.bases.view()
+        self.has_transactions = bool(found.attributes & IN_TRANSACTION)
+        for number in (len(data), 0, 0, 0, 0, 0, 0, len(self.keys)):  # where the last batch ends
+            found.rows.put(number)
+        table = found.rows.view()
+        self.positions, self.starts = table[::_COLUMNS], table[_COLUMNS - 1 :: _COLUMNS]
+        columns = [table[column:-_COLUMNS:_COLUMNS] for column in range(1, _COLUMNS - 1)]
+        self.first_offsets, self.last_offsets, self.attributes = columns[:3]
+        self.max_timestamps, self.producer_ids, self.leader_epochs = columns[3:]
 
     def __len__(self) -> int:
         return len(self.attributes)
@@ -101,10 +63,6 @@ class Scan:
     @property
     def is_legacy(self) -> bool:
         return self.data[MAGIC_OFFSET] < 2
-
-    @property
-    def has_transactions(self) -> bool:
-        return any(attributes & IN_TRANSACTION for attributes in set(self.attributes))
 
     def batch(self, index: int) -> RecordBatch | LegacyBatch:
         return (LegacyBatch if self.is_legacy else RecordBatch)(self.data, self.positions[index])
@@ -122,12 +80,20 @@ def scan(data: Buffer, offsets: range, depth: int) -> Scan:
 
     Raises CorruptRecordError if the first batch is damaged or misplaced, and what reading the records raises.
     """
-    view = memoryview(data)
-    found = native.scan_stored(view, offsets.start, offsets.stop, depth, _Budget)
-    if not found[0] and (first := _first_batch(view)) is not None:
+    view, most = memoryview(data), SCAN_BYTES if depth else _HEADER_SCAN_BYTES
+    chunk, low, high = Chunk(view), max(offsets.start, 0), min(offsets.stop, MAX_INT64)
+    head = peek(view) if len(view) > MAGIC_OFFSET and view[MAGIC_OFFSET] == 2 else None
+    order = Order(0, len(view), max(most, head[1] if head else 0), low, low, high, high)
+    order.follow(chunk, 2, False, None)
+    found = Columns(order.count, order.count if depth else 0)
+    try:
+        end = found.add_batches(chunk, chunk.intact(order.whole_position), depth >= KEYS, depth >= VALUES, most)
+    except InvalidRecordError:
+        raise InvalidRecordError(f"the records of the batch at offset {found.base_offset} are malformed") from None
+    if not end and (first := _first_batch(view)) is not None:
         next(verified([first], offsets))
-        found = _scan_legacy(view, offsets, depth)
-    return Scan(view, found)
+        end = _add_legacy(view, offsets, depth, found)
+    return Scan(view[:end], found)
 
 
 def scans(data: Buffer, offsets: range, depth: int) -> Iterator[Scan]:
@@ -146,8 +112,8 @@ def _first_batch(data: memoryview) -> RecordBatch | LegacyBatch | None:
     return LegacyBatch(data) if head[2] < 2 else RecordBatch(data)
 
 
-def _scan_legacy(data: memoryview, offsets: range, depth: int) -> tuple[Any, ...]:
-    found, at, work, following = Columns(), 0, 0, offsets.start
+def _add_legacy(data: memoryview, offsets: range, depth: int, found: Columns) -> int:
+    at, work, following = 0, 0, offsets.start
     while work < SCAN_BYTES:
         batch = None
         with suppress(CorruptRecordError):  # the next scan begins here, and raises it
@@ -156,15 +122,13 @@ def _scan_legacy(data: memoryview, offsets: range, depth: int) -> tuple[Any, ...
             break
         if not following <= (last := batch.last_offset) < offsets.stop:
             break
-        found.rows += ROW.pack(at, last, last, 0, batch.max_timestamp, -1, -1, len(found.keys))
-        found.heads += data[at : at + ATTRIBUTES_OFFSET]
+        for number in (at, last, last, 0, batch.max_timestamp, -1, -1, len(found.keys)):
+            found.rows.put(number)
+        found.heads.put(data[at : at + ATTRIBUTES_OFFSET])
         records = list(batch.iter_records(STORED_DECOMPRESSION_LIMIT)) if depth else []
         for offset, _, key, value, _, _ in records:
-            found.keys.append(key)
+            found.add_record(offset, records[0].offset, key, value is None)
             found.values.append(value)
-            found.offsets.append(offset)
-            found.bases.append(records[0].offset)
-            found.kinds.append((NO_KEY if key is None else 0) | (NO_VALUE if value is None else 0))
             work += len(key or b"") + len(value or b"")
         at, work, following = at + batch.size_in_bytes, work + batch.size_in_bytes, last + 1
-    return found.result(at)
+    return at

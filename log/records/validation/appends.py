@@ -10,7 +10,14 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from odradek.log.config import LogConfig
-from odradek.log.records.append_types import AppendOrigin, Rebuilt, UpConverted, ValidatedRecords
+from odradek.log.records.append_types import (
+    AppendOrigin,
+    Rebuilt,
+    UpConverted,
+    ValidatedRecords,
+    conversion_of,
+    stamped,
+)
 from odradek.log.records.batch import (
     ATTRIBUTES_OFFSET,
     HEADER,
@@ -54,12 +61,12 @@ def validate_for_leader(
     """
     budget = Budget(now_ms, now_ns, UNLIMITED, UNLIMITED, decompression_limit, decompression_limit)
     checked = check_batch(records, origin, config, budget)
-    batch = checked.stamped(now_ms)
+    batch = stamped(checked, now_ms)
     batch.assign(next_offset, leader_epoch)
     rebuilt = checked.detail if isinstance(checked.detail, Rebuilt) else None
     source = codec_for(batch.codec if rebuilt is None else rebuilt.source_codec)
     append_ms = now_ms if checked.traits & NEEDS_APPEND_TIME else NO_TIMESTAMP
-    return ValidatedRecords(batch.view, batch, source, append_ms, rebuilt is not None, checked.conversion)
+    return ValidatedRecords(batch.view, batch, source, append_ms, rebuilt is not None, conversion_of(checked))
 
 
 def scan_replicated(view: memoryview) -> _Scan:

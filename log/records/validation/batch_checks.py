@@ -11,13 +11,14 @@ from typing import Any, Final, NoReturn
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import InvalidRecordError, InvalidTimestampError, LogError, RecordFault, RecordTooLargeError
 from odradek.log.records import traits as trait
-from odradek.log.records.append_types import AppendOrigin, CheckedBatch, Rebuilt, UpConverted, as_checked
+from odradek.log.records.append_types import AppendOrigin, Rebuilt, UpConverted, as_checked
 from odradek.log.records.batch import CREATE_TIME, HEADER_SIZE, LOG_APPEND_TIME, Buffer, RecordBatch
 from odradek.log.records.budget import Budget
+from odradek.log.records.checked import CheckedBatch
 from odradek.log.records.compression.codecs import codec_for, codec_named
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import iter_records
-from odradek.log.records.scan.summary import scan
+from odradek.log.records.scan.produced import scan
 from odradek.log.records.validation.rebuilding import rebuild, up_convert
 from odradek.log.records.validation.record_checks import check_record, raise_record_errors, timestamps_pass
 
@@ -66,14 +67,14 @@ def check_own(records: Buffer, config: LogConfig) -> CheckedBatch | None:
 
 def apply_rules(batch: CheckedBatch, origin: AppendOrigin, config: LogConfig, budget: Budget) -> CheckedBatch:
     """`check_batch` for the result of a scan."""
-    records, traits, _, largest, _, _, _, memory, smallest, _ = batch
+    records, traits, largest, smallest = batch.data, batch.traits, batch.max_timestamp, batch.min_timestamp
     if traits & trait.MISFRAMED:
         return _check_entries(records, origin, config, budget)
     if traits & (HEADER_FAULTS if origin is _CLIENT else _UNREADABLE):
         _refuse_header(RecordBatch(records), origin, config)
     if largest > MAX_INT64 and config.message_timestamp_type != "LogAppendTime":
         raise InvalidTimestampError(f"the timestamp {largest} does not fit in 64 bits")
-    size = (memory or len(records)) - HEADER_SIZE
+    size = (batch.memory_bytes or len(records)) - HEADER_SIZE
     sent_type = LOG_APPEND_TIME if traits & trait.SENT_WITH_APPEND_TIME else CREATE_TIME
     lacks_key = traits & trait.NULL_KEY and config.compact
     if lacks_key or not timestamps_pass(sent_type, largest, smallest, config, budget.now_ms):
@@ -105,7 +106,9 @@ def _with_stamp(batch: CheckedBatch, config: LogConfig) -> CheckedBatch:
         stamp = trait.NEEDS_CREATE_TIME
     else:
         return batch
-    return batch._replace(traits=batch.traits | stamp)
+    marked = batch.copy()
+    marked.traits |= stamp
+    return marked
 
 
 def _refuse_header(batch: RecordBatch, origin: AppendOrigin, config: LogConfig) -> NoReturn:

@@ -7,14 +7,16 @@ from typing import Final
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import InvalidRecordError, InvalidTimestampError, RecordError, RecordTooLargeError
-from odradek.log.records.append_types import CheckedBatch, Conversion, Rebuilt, as_checked
+from odradek.log.records.append_types import Conversion, Rebuilt, as_checked
 from odradek.log.records.batch import CREATE_TIME, HEADER_SIZE, RecordBatch
 from odradek.log.records.budget import Budget
+from odradek.log.records.checked import CheckedBatch
 from odradek.log.records.compression.codecs import Codec, codec_for, codec_named
+from odradek.log.records.core import Reader
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import BatchBuilder, Record, iter_records
+from odradek.log.records.scan.produced import expand_within
 from odradek.log.records.validation.record_checks import check_record, raise_record_errors
-from odradek.log.records.varint import decode_varint, decode_varlong
 
 # Compressing a byte, in the units of a budget: at a codec's default level, and at one that may be the slowest.
 _USUAL_LEVEL_COST: Final = 16
@@ -72,13 +74,14 @@ def up_convert(entries: Sequence[LegacyBatch], config: LogConfig, budget: Budget
 
 def _records_of(sent: RecordBatch, budget: Budget) -> bytes:
     payload = sent.view[HEADER_SIZE:]
-    return budget.expand(sent.codec, payload) if sent.codec else bytes(payload)
+    return expand_within(budget, sent.codec, Reader(payload)) if sent.codec else bytes(payload)
 
 
 def _begins_with_base_timestamp(plain: bytes) -> bool:
     """Whether the timestamp delta of the first record is 0, as it is when a batch is built."""
-    _, behind_length = decode_varint(plain, 0)
-    return decode_varlong(plain, behind_length + 1)[0] == 0
+    reader = Reader(plain)
+    reader.begin(0, len(plain), 1)
+    return reader.next() and reader.timestamp_delta == 0
 
 
 def _builder(source: int, size: int, config: LogConfig, budget: Budget) -> BatchBuilder:

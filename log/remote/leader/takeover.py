@@ -23,7 +23,7 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.remote.intent import Contradiction, Divergence, command_for, save_intent
 from odradek.log.remote.leader.alignment import common_end, final_snapshot
 from odradek.log.remote.leader.retention import first_missing
-from odradek.log.remote.leader.writer import Deposed, Found, Leadership, ManifestWriter
+from odradek.log.remote.leader.writer import EPOCH_MARGIN, Deposed, Found, Leadership, ManifestWriter
 from odradek.log.remote.manifest import UNCLAIMED, Manifest
 from odradek.log.remote.manifest_format import load_displaced
 from odradek.log.remote.reader import Reader
@@ -32,9 +32,6 @@ from odradek.log.remote.store.interface import StoreError
 from odradek.log.remote.store.layout import base_offset_of, writer_epoch
 
 logger = logging.getLogger("log.remote")
-
-EPOCH_MARGIN = 1_000
-"""How far a leader epoch that has gone back is raised past the store's. Others may have been used above that."""
 
 
 def take_over(writer: ManifestWriter, reader: Reader) -> int:
@@ -65,7 +62,8 @@ def take_over(writer: ManifestWriter, reader: Reader) -> int:
     if not is_behind:
         _refuse_gap(writer, found, manifest)
     require_later_epoch(writer, found, is_behind)
-    writer.claim(found, manifest)
+    # An empty log shows only a lost disk, and a short one after an unclean election only that election.
+    writer.claim(found, manifest, is_behind=is_behind and end > 0 and not is_unclean)
     if not is_behind:
         return common
     is_stored = common >= end and first_missing(writer.remote, manifest, log.local_log_start_offset, end) is None

@@ -102,7 +102,7 @@ class SettingsCheck:
         if intent.doubted is not None:
             raise Contradiction(
                 f"nothing is deleted, since ZooKeeper may have gone back ({changes_of(intent)}); check the topic's "
-                f"configs, and then run {command_for('accept', place)}"
+                f"configs and that no other cluster uses the store, and then run {command_for('accept', place)}"
             )
 
 

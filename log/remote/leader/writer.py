@@ -22,6 +22,8 @@ from odradek.log.remote.remote_logs import RemoteLog
 from odradek.log.remote.store.interface import Damaged, StoreError
 from odradek.timer.chance import Chance
 
+EPOCH_MARGIN = 1_000
+"""How far a leader epoch that has gone back is raised past the store's. Others may have been used above that."""
 _REMEMBERED = 32
 """Deleted segments that stay doomed, in case a request of their upload lands late."""
 
@@ -125,13 +127,23 @@ class ManifestWriter:
                     self.leadership.serve(False)
             raise
 
-    def claim(self, found: Found, manifest: Manifest) -> None:
-        """Fence earlier leaders and earlier requests, whose uploads are thereby abandoned."""
+    def claim(self, found: Found, manifest: Manifest, *, is_behind: bool = False) -> None:
+        """Fence earlier leaders and earlier requests, whose uploads are thereby abandoned.
+
+        A cluster that is older than the store may be a copy whose original still runs, so its settings are doubted.
+        It shows by a restored ZooKeeper, or by a log that `is_behind` the uploads.
+        """
         self._recorded = found.recorded
         is_outdated = not self.intent.revision or self.intent.lacks_uploads_of(manifest)
-        if is_outdated and self._has_other_settings(manifest):
+        if is_behind or self._is_restored(manifest) or (is_outdated and self._has_other_settings(manifest)):
             self.record(self.intent.doubting())
         self._write(manifest, found.version, self.intent.abandoning_uploads())
+
+    def _is_restored(self, manifest: Manifest) -> bool:
+        leadership = self.leadership
+        is_in_use = bool(manifest.segments) or leadership.log.config.remote_storage_enable
+        has_jumped = leadership.epoch - manifest.leader_epoch >= EPOCH_MARGIN // 2
+        return manifest.leader_epoch != UNCLAIMED and is_in_use and has_jumped
 
     def _has_other_settings(self, manifest: Manifest) -> bool:
         _, configs = self.leadership.describe()

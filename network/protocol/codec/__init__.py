@@ -1,1 +1,1 @@
-"""Compiles each version of a message to one function that encodes it and one that decodes it."""
+"""Compiles each version of a message to functions that encode and decode it, as objects or as flat rows."""

@@ -47,6 +47,10 @@ class Source:
             self.env[known] = value
         return known
 
+    def place(self, var: str, field: Field) -> str:
+        """The expression for `field` of the struct `var`."""
+        return f"{var}.{field.slot}"
+
     def compile(self, head: str) -> Any:
         source = "\n".join([head, *self.lines]) + "\n"
         title = f"<{self.message.__name__} v{self.version} {head.split('(')[0].removeprefix('def ')}>"

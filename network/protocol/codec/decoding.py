@@ -4,6 +4,8 @@ The function reads runs of fixed-size fields, with the length or count that foll
 structs are written out in place. Every length is compared with the end of the frame before it is used, an array's
 count with the bytes that its smallest elements would need, so a frame cannot make the decoder allocate more than it
 brought along.
+
+The methods under "the form" make objects; `rows` replaces them to make tuples.
 """
 
 from __future__ import annotations
@@ -12,7 +14,6 @@ import struct
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cache, partial
-from itertools import repeat
 from typing import Any, Final, TypeAlias
 
 from odradek.network.protocol.codec import primitives
@@ -40,9 +41,9 @@ view. The records themselves are views of the original in any case."""
 def compile_decoder(message: type[MessageSchema], version: int) -> Decoder:
     """A function `(data, position, end) -> (message, position after it)`."""
     if not uses_records(message, version):
-        return _DecoderSource(message, version).build("if type(data) is not bytes: data = bytes(data)")
-    large = _DecoderSource(message, version, views=True)
-    small = _DecoderSource(message, version)
+        return DecoderSource(message, version).build("if type(data) is not bytes: data = bytes(data)")
+    large = DecoderSource(message, version, views=True)
+    small = DecoderSource(message, version)
     small.env["large"] = large.build("view = data")
     return small.build(
         "view = data if type(data) is memoryview else memoryview(data)",
@@ -51,13 +52,12 @@ def compile_decoder(message: type[MessageSchema], version: int) -> Decoder:
     )
 
 
-class _DecoderSource(Source):
+class DecoderSource(Source):
     def __init__(self, message: type[MessageSchema], version: int, views: bool = False) -> None:
         super().__init__(message, version)
         self.views = views  # whether data is a memoryview, else bytes
         self.run: list[tuple[str, str]] = []  # struct formats read next, and what takes their values
         self.env.update(
-            repeat=repeat,
             finish=primitives.finish_varint,
             finish_string=primitives.finish_string_length,
             compact_length=primitives.compact_length,
@@ -73,13 +73,38 @@ class _DecoderSource(Source):
     def build(self, *opening: str) -> Decoder:
         for line in opening:
             self.emit(line)
-        self.struct("m", self.message, self.message.__name__)
-        self.flush()
-        with self.block("if p > end:"):
-            self.emit("raise IndexError('it ends too early')")
-        self.emit("return m, p")
+        self.emit(f"return {self.struct(self.message, self.message.__name__)}, p")
         decoder: Decoder = self.compile(_HEAD)
         return decoder
+
+    # the form
+
+    def begin(self, var: str, cls: type[Schema]) -> None:
+        """Make a struct, and give the fields that are not always read their defaults."""
+        self.emit(f"{var} = {self.constant('new', _blank(cls))}()")
+        self.emit(f"{var}.unknown_tags = None")
+        fields = present(cls, self.version)
+        for field in cls.FIELDS:
+            if field not in fields:
+                self.emit(f"{var}.{field.slot} = {self.default(field)}")
+
+    def finished(self, var: str, cls: type[Schema]) -> str:
+        """The expression for a struct whose fields have been read."""
+        return var
+
+    def text(self, encoded: str) -> str:
+        return f"str({encoded}, 'utf-8')" if self.views else f"{encoded}.decode()"
+
+    def count_entries(self, count: str) -> None:
+        """So many elements or tagged fields follow. Objects have no bound but the size of the frame."""
+
+    def unknown_tag(self, var: str, tag: str, stop: str) -> None:
+        with self.block(f"if {var}.unknown_tags is None:"):
+            self.emit(f"{var}.unknown_tags = {{}}")
+        self.emit(f"{var}.unknown_tags[{tag}] = bytes(data[p:{stop}])")
+
+    def only_unknown_tags(self, var: str, count: str) -> None:
+        self.emit(f"{var}.unknown_tags, p = unknown(data, p, {count}, end)")
 
     # fixed-size runs
 
@@ -103,30 +128,23 @@ class _DecoderSource(Source):
 
     # structs
 
-    def struct(self, var: str, cls: type[Schema], path: str) -> None:
-        self.emit(f"{var} = {self.constant('new', _blank(cls))}()")
-        fields = present(cls, self.version)
-        known = tagged(cls, self.version, self.flexible)
-        for field in cls.FIELDS:
-            if field not in fields:
-                self.emit(f"{var}.{field.slot} = {self.default(field)}")
-        for field in fields:
-            self.field(f"{var}.{field.slot}", field, f"{path}.{field.name}")
-        if not self.flexible:
-            self.emit(f"{var}.unknown_tags = None")
-            return
-        count = self.name("t")
-        self.read("B", count)
+    def struct(self, cls: type[Schema], path: str) -> str:
+        """Read a struct, and return the expression for it."""
+        var = self.name("o")
+        self.begin(var, cls)
+        for field in present(cls, self.version):
+            self.field(self.place(var, field), field, f"{path}.{field.name}")
+        if self.flexible:
+            count = self.name("t")
+            self.read("B", count)
+            self.flush()
+            with self.block(f"if {count}:"):
+                if known := tagged(cls, self.version, self.flexible):
+                    self.tags(var, known, count, path)
+                else:
+                    self.only_unknown_tags(var, count)
         self.flush()
-        if known:
-            self.emit(f"{var}.unknown_tags = None")
-            with self.block(f"if {count}:"):
-                self.tags(var, known, count, path)
-        else:
-            with self.block(f"if {count}:"):
-                self.emit(f"{var}.unknown_tags, p = unknown(data, p, {count}, end)")
-            with self.block("else:"):
-                self.emit(f"{var}.unknown_tags = None")
+        return self.finished(var, cls)
 
     def default(self, field: Field) -> str:
         if field.lazy:
@@ -141,21 +159,27 @@ class _DecoderSource(Source):
         tag, stop = self.name("tag"), self.name("stop")
         with self.block(f"if {count} > 127:"):
             self.emit(f"{count}, p = finish(data, p, {count})")
-        with self.block(f"for _ in repeat(None, {count}):"):
+        with self.times(count):
+            self.count_entries("1")  # one by one, because their count has not been compared with the frame
             self.emit(f"{tag}, p, {stop} = tag_header(data, p, end)")
             word = "if"
             for field in known:
                 with self.block(f"{word} {tag} == {field.tag}:"):
-                    self.field(f"{var}.{field.slot}", field, f"{path}.{field.name}")
+                    self.field(self.place(var, field), field, f"{path}.{field.name}")
                     self.flush()
                     with self.block(f"if p != {stop}:"):
                         self.emit(f"raise ProtocolError('{path}.{field.name} disagrees with its size')")
                 word = "elif"
             with self.block("else:"):
-                with self.block(f"if {var}.unknown_tags is None:"):
-                    self.emit(f"{var}.unknown_tags = {{}}")
-                self.emit(f"{var}.unknown_tags[{tag}] = bytes(data[p:{stop}])")
+                self.unknown_tag(var, tag, stop)
                 self.emit(f"p = {stop}")
+
+    @contextmanager
+    def times(self, count: str) -> Iterator[None]:
+        """Repeat what the body emits. Most counts are small, and for those a `range` costs more than it saves."""
+        with self.block(f"while {count}:"):
+            self.emit(f"{count} -= 1")
+            yield
 
     # fields
 
@@ -166,7 +190,7 @@ class _DecoderSource(Source):
         elif field.kind == "struct":
             self.nested(target, field, nullable, path)
         else:
-            count = self.length(nullable, field.kind == "string", path)
+            count = self.length(nullable, field.kind, path)
             with self.unless_null(target, nullable, f"{count} < 0"):
                 if field.element is None:
                     self.content(target, field.kind, count, path)
@@ -187,24 +211,19 @@ class _DecoderSource(Source):
 
     def nested(self, target: str, field: Field, nullable: bool, path: str) -> None:
         assert field.struct is not None
-        inner = self.name("o")
         if not nullable:
-            self.flush()
-            self.struct(inner, field.struct, path)
-            self.emit(f"{target} = {inner}")
+            self.emit(f"{target} = {self.struct(field.struct, path)}")
             return
         marker = self.name("n")
         self.read("b", marker)
         self.flush()
         # A tagged field has an unsigned marker, of which 0 is null; elsewhere it is signed, and null -1.
         with self.unless_null(target, nullable, f"{marker} < {0 if field.tag is None else 1}"):
-            self.struct(inner, field.struct, path)
-            self.flush()
-            self.emit(f"{target} = {inner}")
+            self.emit(f"{target} = {self.struct(field.struct, path)}")
 
-    def length(self, nullable: bool, narrow: bool, path: str) -> str:
+    def length(self, nullable: bool, kind: str, path: str) -> str:
         """Read a length or count into a name: -1 is null (only if nullable), anything below is refused."""
-        count = self.name("n")
+        count, narrow = self.name("n"), kind == "string"
         if not self.flexible:
             self.read("h" if narrow else "i", count)
             self.flush()
@@ -213,7 +232,13 @@ class _DecoderSource(Source):
             return count
         self.read("B", count)
         self.flush()
-        if nullable:
+        if nullable and kind == "records":  # whose length has two bytes as a rule
+            with self.block(f"if {count} > 127:"):
+                with self.block("if (high := data[p]) < 128:"):
+                    self.emit(f"{count} += (high - 1) * 128; p += 1")
+                with self.block("else:"):
+                    self.emit(f"{count}, p = finish(data, p, {count})")
+        elif nullable:
             with self.block(f"if {count} > 127:"):
                 self.emit(f"{count}, p = {'finish_string' if narrow else 'finish'}(data, p, {count})")
         else:
@@ -230,10 +255,7 @@ class _DecoderSource(Source):
         with self.block(f"if {stop} > end:"):
             self.emit(f"raise too_long({path!r}, {count}, end - p)")
         if kind == "string":
-            if self.views:
-                self.emit(f"{target} = str(data[p:{stop}], 'utf-8')")
-            else:
-                self.emit(f"{target} = data[p:{stop}].decode()")
+            self.emit(f"{target} = ({self.text(f'data[p:{stop}]')}) if {count} else ''")
         elif kind == "records":
             self.emit(f"{target} = view[p:{stop}]")
         elif self.views:
@@ -249,22 +271,25 @@ class _DecoderSource(Source):
         needed = count if smallest == 1 else f"{count} * {smallest}"
         with self.block(f"if {needed} > end - p:"):
             self.emit(f"raise too_long({path!r}, {count}, end - p)")
+        self.count_entries(count)
         letter = FIXED_FORMATS.get(element.kind)
         if letter is not None and letter != "16s":
             readers = self.constant("numbers", primitives.NUMBER_READERS[letter])
             many = f"numbers(data, p, {count}, {letter!r})"
             self.emit(f"{target} = list({readers}[{count}](data, p)) if {count} < {primitives.FEW} else {many}")
             self.emit(f"p += {needed}")
-            return
-        values, item = self.name("a"), self.name("o")
+        else:
+            self.each(target, element, count, path)
+
+    def each(self, target: str, element: Field, count: str, path: str) -> None:
+        values = self.name("a")
         self.emit(f"{target} = {values} = []")
-        with self.block(f"for _ in repeat(None, {count}):"):
-            if element.kind == "struct":
-                assert element.struct is not None
-                self.struct(item, element.struct, path)
+        with self.times(count):
+            if element.struct is not None:
+                item = self.struct(element.struct, path)
             else:
-                self.field(item, element, path)
-            self.flush()
+                self.field(item := self.name("o"), element, path)
+                self.flush()
             self.emit(f"{values}.append({item})")
 
 

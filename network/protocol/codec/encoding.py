@@ -3,6 +3,8 @@
 Fixed-size fields, and the length or count that follows them, are packed by one struct call. Records are appended as
 they are and marked, so that `gather` can pass them on without a copy. Values are not checked one by one:
 a wrong one makes Python raise, and `diagnosis` then finds it.
+
+The methods under "the form" take objects apart; `rows` replaces them to take tuples.
 """
 
 from __future__ import annotations
@@ -11,15 +13,19 @@ import struct
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cache
-from typing import Any, TypeAlias
+from typing import Any, Final, TypeAlias
 
 from odradek.network.protocol.codec import primitives
 from odradek.network.protocol.codec.codegen import Source, literal, present, tagged
+from odradek.network.protocol.codec.primitives import BUFFERS, SEQUENCES, as_buffer
 from odradek.network.protocol.fields import FIXED_FORMATS, UNSET, Field, MessageSchema, Schema
 
 Encoder: TypeAlias = Callable[[Any, list[Any], list[int]], None]
 
 _HEAD = "def encode(m, parts, marks):"
+
+COPY_BELOW: Final = 4096
+"""Record buffers up to this many bytes are copied into the piece around them: cheaper than a piece of their own."""
 
 
 class Encoded(list[Any]):
@@ -34,16 +40,49 @@ class Encoded(list[Any]):
 
 def compile_encoder(message: type[MessageSchema], version: int) -> Encoder:
     """A function `(message, parts, marks)`; see `Message.encode_into`."""
-    return _EncoderSource(message, version).build()
+    return EncoderSource(message, version).build()
 
 
-class _EncoderSource(Source):
+def joined(parts: list[Any], marks: list[int]) -> bytes:
+    """All pieces as one. Records that are no buffers are read."""
+    for index in marks:
+        parts[index] = as_buffer(parts[index])
+    return b"".join(parts)
+
+
+def gather(parts: list[Any], marks: list[int]) -> list[Any]:
+    """Join the pieces between records; records (at the indexes `marks`) stay as they are unless they are small."""
+    out: list[Any] = []
+    start = 0
+    for index in marks:
+        part = parts[index]
+        if isinstance(part, SEQUENCES):
+            pieces = part
+        elif isinstance(part, BUFFERS) and len(part) <= COPY_BELOW:
+            continue
+        else:
+            pieces = (part,)
+        if start < index:
+            out.append(b"".join(parts[start:index]))
+        out.extend(memoryview(piece) if isinstance(piece, bytearray) else piece for piece in pieces)
+        start = index + 1
+    if start < len(parts):
+        out.append(b"".join(parts[start:]))
+    return out
+
+
+class EncoderSource(Source):
+    copied = COPY_BELOW
+    """Records in `bytes` or a `bytearray` up to this size are a piece like any other."""
+
     def __init__(self, message: type[MessageSchema], version: int) -> None:
         super().__init__(message, version)
         self.run: list[tuple[str, str]] = []  # struct formats written next, and their values
         self.out = "parts"
         self.env.update(
             long_string=primitives.long_string,
+            BYTES=primitives.BYTES,
+            varints=primitives.UNSIGNED,
             varint=primitives.encode_unsigned_varint,
             numbers=primitives.encode_numbers,
             records_size=primitives.records_size,
@@ -59,6 +98,21 @@ class _EncoderSource(Source):
             self.emit("pass")
         encoder: Encoder = self.compile(_HEAD)
         return encoder
+
+    # the form
+
+    def default_struct(self, cls: type[Schema]) -> str:
+        return self.constant("D", _default_struct(cls))
+
+    def unknown_tags(self, var: str) -> str | None:
+        return f"{var}.unknown_tags"
+
+    def take_encoded(self, values: str, cls: type[Schema]) -> None:
+        """Write those of the elements `values` that come encoded, and leave the others in `values`."""
+        if cls.__name__ in Encoded.ELEMENTS:
+            with self.block(f"if type({values}) is {self.constant('Encoded', Encoded)}:"):
+                self.emit(f"{self.out} += {values}.parts")
+                self.emit(f"{values} = ()")
 
     # fixed-size runs
 
@@ -81,12 +135,15 @@ class _EncoderSource(Source):
     def flush_compact(self, count: str, slow: str) -> None:
         """Write the run and the unsigned varint `count`, which is one byte as a rule; `slow` encodes it otherwise."""
         run, self.run = self.run, []
+        varint = f"varints[{count}] if {count} < {len(primitives.UNSIGNED)} else {slow}({count})"
+        if not run:
+            self.emit(f"{self.out}.append({varint})")
+            return
         with self.block(f"if {count} < 128:"):
             self.emit(f"{self.out}.append({self.packed([*run, ('B', count)])})")
         with self.block("else:"):
-            if run:
-                self.emit(f"{self.out}.append({self.packed(run)})")
-            self.emit(f"{self.out}.append({slow}({count}))")
+            self.emit(f"{self.out}.append({self.packed(run)})")
+            self.emit(f"{self.out}.append({varint})")
 
     # structs
 
@@ -97,11 +154,17 @@ class _EncoderSource(Source):
             if field not in fields and field not in known and not field.ignorable:
                 self.refuse_unless_default(var, field, path)
         for field in fields:
-            self.field(f"{var}.{field.slot}", field, path + field.name)
-        if not self.flexible:
+            self.field(self.place(var, field), field, path + field.name)
+        if self.flexible:
+            self.end_struct(var, known, path)
+
+    def end_struct(self, var: str, known: list[Field], path: str) -> None:
+        conditions = [f"not ({self.is_set(self.place(var, each), each)})" for each in known]
+        if unknown := self.unknown_tags(var):
+            conditions.append(f"{unknown} is None")
+        if not conditions:
+            self.write("x", "")
             return
-        conditions = [f"{var}.unknown_tags is None"]
-        conditions += [f"not ({self.is_set(f'{var}.{each.slot}', each)})" for each in known]
         run = list(self.run)
         with self.block(f"if {' and '.join(conditions)}:"):
             self.write("x", "")  # no tagged fields
@@ -115,7 +178,7 @@ class _EncoderSource(Source):
         """A condition: the field has a value that is not its default."""
         if field.lazy:
             assert field.struct is not None
-            return f"{value} is not None and {value} != {self.constant('D', _default_struct(field.struct))}"
+            return f"{value} is not None and {value} != {self.default_struct(field.struct)}"
         if field.default is None:
             return f"{value} is not None"
         if field.default is UNSET or not field.default:
@@ -123,10 +186,10 @@ class _EncoderSource(Source):
         return f"{value} != {literal(field.default)}"
 
     def refuse_unless_default(self, var: str, field: Field, path: str) -> None:
-        value = f"{var}.{field.slot}"
+        value = self.place(var, field)
         with self.block(f"if {self.is_set(value, field)}:"):
             name, message = path + field.name, self.message.__name__
-            self.emit(f"raise no_such_field({message!r}, {self.version}, {name!r}, {var}.{field.name})")
+            self.emit(f"raise no_such_field({message!r}, {self.version}, {name!r}, {value})")
 
     def tags(self, var: str, known: list[Field], path: str) -> None:
         """The tagged-field section when there is something in it."""
@@ -134,21 +197,21 @@ class _EncoderSource(Source):
         self.emit(f"{entries} = []")
         out = self.out
         for field in known:
-            with self.block(f"if {self.is_set(f'{var}.{field.slot}', field)}:"):
+            with self.block(f"if {self.is_set(self.place(var, field), field)}:"):
                 self.out = self.name("tag")
                 self.emit(f"{self.out} = []")
-                self.field(f"{var}.{field.slot}", field, path + field.name)
+                self.field(self.place(var, field), field, path + field.name)
                 self.flush()
                 self.emit(f"{entries}.append(({field.tag}, b''.join({self.out})))")
         self.out = out
-        self.emit(f"{out}.append(encode_tags({entries}, {var}.unknown_tags))")
+        self.emit(f"{out}.append(encode_tags({entries}, {self.unknown_tags(var)}))")
 
     # fields
 
     def field(self, value: str, field: Field, path: str) -> None:
         nullable = self.version in field.nullable
         if field.kind == "uuid":
-            self.write("16s", f"check_uuid({value})")
+            self.write("16s", f"{value} if len({value}) == 16 else check_uuid({value})")
         elif field.kind in FIXED_FORMATS:
             self.write(FIXED_FORMATS[field.kind], value)
         elif field.kind == "struct":
@@ -165,9 +228,8 @@ class _EncoderSource(Source):
         if not nullable:
             if field.lazy:
                 with self.block(f"if {inner} is None:"):
-                    self.emit(f"{inner} = {self.constant('D', _default_struct(field.struct))}")
+                    self.emit(f"{inner} = {self.default_struct(field.struct)}")
             self.struct(inner, field.struct, path + ".")
-            self.flush()
             return
         self.flush()
         with self.block(f"if {inner} is None:"):
@@ -185,6 +247,12 @@ class _EncoderSource(Source):
             self.write("h" if narrow else "i", count)
             self.flush()
 
+    def write_null(self, narrow: bool) -> None:
+        if self.flexible:
+            self.write("x", "")
+        else:
+            self.write("h" if narrow else "i", "-1")
+
     @contextmanager
     def unless_null(self, value: str, nullable: bool, narrow: bool) -> Iterator[None]:
         """Write the null length if `value` is None; what the body emits is for any other value."""
@@ -193,10 +261,7 @@ class _EncoderSource(Source):
             return
         run = list(self.run)
         with self.block(f"if {value} is None:"):
-            if self.flexible:
-                self.write("x", "")
-            else:
-                self.write("h" if narrow else "i", "-1")
+            self.write_null(narrow)
             self.flush()
         self.run = run
         with self.block("else:"):
@@ -205,7 +270,9 @@ class _EncoderSource(Source):
     def sized(self, value: str, field: Field, nullable: bool, path: str) -> None:
         """string, bytes, records"""
         content, count = self.name("s"), self.name("n")
-        size = f"records_size({content})" if field.kind == "records" else f"len({content})"
+        size = f"len({content})"
+        if field.kind == "records":
+            size = f"(len({content}) if (is_bytes := type({content}) in BYTES) else records_size({content}))"
         self.emit(f"{content} = {value}")
         with self.unless_null(content, nullable, field.kind == "string"):
             if field.kind == "string":
@@ -216,7 +283,8 @@ class _EncoderSource(Source):
             self.emit(f"{count} = {size}{' + 1' if self.flexible else ''}")
             self.length(count, field.kind == "string")
             if field.kind == "records":
-                self.emit(f"marks.append(len({self.out}))")
+                with self.block(f"if not is_bytes or {count} > {self.copied}:"):
+                    self.emit(f"marks.append(len({self.out}))")
             self.emit(f"{self.out}.append({content})")
 
     def array(self, value: str, field: Field, nullable: bool, path: str) -> None:
@@ -237,10 +305,8 @@ class _EncoderSource(Source):
                 few = f"{writers}[{size}](*{values})"
                 self.emit(f"{self.out}.append({few} if {size} < {primitives.FEW} else numbers({values}, {letter!r}))")
             return
-        if element.struct is not None and element.struct.__name__ in Encoded.ELEMENTS:
-            with self.block(f"if type({values}) is {self.constant('Encoded', Encoded)}:"):
-                self.emit(f"{self.out} += {values}.parts")
-                self.emit(f"{values} = ()")
+        if element.struct is not None:
+            self.take_encoded(values, element.struct)
         item = self.name("o")
         with self.block(f"for {item} in {values}:"):
             if element.kind == "struct":

@@ -9,21 +9,22 @@ from __future__ import annotations
 import struct
 from typing import Any, Final
 
-from odradek.network.protocol.errors import ProtocolError
+from odradek.network.protocol.errors import ProtocolError, TooManyEntriesError
 from odradek.network.protocol.fields import Buffer
 
 MAX_STRING: Final = 32767
 """Bytes in the longest string that the protocol allows, in every version."""
 
-_UNSIGNED: Final = [bytes([value]) for value in range(128)] + [
+UNSIGNED: Final = [bytes([value]) for value in range(128)] + [
     bytes([value & 0x7F | 0x80, value >> 7]) for value in range(128, 16384)
 ]
+"""The unsigned varints of one and two bytes."""
 
 
 def encode_unsigned_varint(value: int) -> bytes:
     """1 to 5 bytes; raises ProtocolError outside 0..2^32-1."""
     if 0 <= value < 16384:
-        return _UNSIGNED[value]
+        return UNSIGNED[value]
     if not 0 <= value <= 0xFFFFFFFF:
         raise ProtocolError(f"{value} is out of range for an unsigned varint")
     out = bytearray()
@@ -32,17 +33,6 @@ def encode_unsigned_varint(value: int) -> bytes:
         value >>= 7
     out.append(value)
     return bytes(out)
-
-
-def decode_unsigned_varint(data: Buffer, position: int) -> tuple[int, int]:
-    """Raises ProtocolError when it ends too early or does not fit 32 bits."""
-    try:
-        byte = data[position]
-        if byte < 128:
-            return byte, position + 1
-        return finish_varint(data, position + 1, byte)
-    except IndexError:
-        raise ProtocolError("a varint ends too early") from None
 
 
 def finish_varint(data: Buffer, position: int, first: int) -> tuple[int, int]:
@@ -97,6 +87,21 @@ def records_size(records: Any) -> int:
 # What compiled decoders call off their fast path.
 
 
+BAD_BYTES: Final = (struct.error, IndexError, UnicodeDecodeError)
+"""What Python raises in a decoder that is given malformed bytes."""
+
+
+def malformed(message: str, version: int, error: Exception) -> ProtocolError:
+    reason = error if isinstance(error, UnicodeDecodeError) else "it ends too early"
+    return ProtocolError(f"{message} v{version} is malformed: {reason}")
+
+
+def left_over(message: str, version: int, end: int, size: int) -> ProtocolError:
+    return ProtocolError(
+        f"{message} v{version} ends at byte {end} of {size}: the message length does not match its fields"
+    )
+
+
 def compact_length(data: Buffer, position: int, first: int, field: str) -> tuple[int, int]:
     """Length + 1 of something that may not be null, of which `first` was read: refuses null, reads the rest."""
     if first == 0:
@@ -142,6 +147,17 @@ def decode_unknown_tags(data: Buffer, position: int, count: int, end: int) -> tu
     return tags, position
 
 
+def skip_tags(data: Buffer, position: int, count: int, end: int, left: int) -> tuple[int, int]:
+    """Like `decode_unknown_tags`, but keeps none. Returns the position, and what remains of the entries `left`."""
+    if count > 127:
+        count, position = finish_varint(data, position, count)
+    for _ in range(min(count, left)):
+        _, _, position = tag_header(data, position, end)
+    if count > left:
+        raise TooManyEntriesError
+    return position, left - count
+
+
 def tag_header(data: Buffer, position: int, end: int) -> tuple[int, int, int]:
     """Tag, where its content starts, where it ends."""
     tag = data[position]
@@ -181,6 +197,14 @@ def encode_numbers(values: list[Any], letter: str) -> bytes:
 
 
 # What compiled encoders call off their fast path.
+
+
+BAD_VALUES: Final = (struct.error, AttributeError, TypeError, ValueError, OverflowError)
+"""What Python raises in an encoder that is given a wrong value."""
+
+
+def unencodable(message: str, version: int, reason: object) -> ProtocolError:
+    return ProtocolError(f"{message} v{version} cannot be encoded: {reason}")
 
 
 def long_string(length: int) -> bytes:

@@ -30,8 +30,8 @@ DEPTH: Final = 32  # as many responses are owed as the depth allows
 
 _ALL_BUT_DEPTH: Final = ~DEPTH
 
-Answer = tuple["Request", int, Any]
-"""A request, and the kind and the payload of its response."""
+Answer = tuple["Request", list[Any] | None]
+"""A request and its response; see `Responder.send`."""
 
 
 class Flow:
@@ -108,25 +108,14 @@ class Flow:
             self.release(request)
         return True
 
-    def settles_alone(self, request: Request) -> bool:
-        """`settles`, but only if no other response could share the write."""
-        if self.owed != [request] or self.in_service or self.unsent:
-            return False
-        self.owed = []
-        self.pauses &= _ALL_BUT_DEPTH
-        if self._releases:
-            self.release(request)
-        return True
-
     def keeps(self, answer: Answer) -> bool:
         """Keep a response until its turn. Returns False if none is owed for its request."""
         request = answer[0]
         return request in self.owed and self._early.setdefault(request, answer) is answer
 
     def next_due(self) -> Answer | None:
-        """Settle and return a kept response whose turn has come."""
-        answer = self._early.pop(self.owed[0], None) if self._early else None
-        return answer if answer is not None and self.settles(answer[0]) else None
+        """Take a kept response whose turn has come."""
+        return self._early.pop(self.owed[0], None) if self._early else None
 
     def close(self) -> list[Answer]:
         """Nothing is owed any more. Returns the kept responses; the other requests still wait, and occupy memory."""

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import dataclass
 from io import BytesIO
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 from odradek.network.protocol.api import ApiKey
 from odradek.network.server.connections.flow import Flow
@@ -17,25 +18,26 @@ if TYPE_CHECKING:
     from odradek.network.server.connections.transport import Transport
     from odradek.network.server.event_loop import Timer
     from odradek.network.server.requests.connection_info import ConnectionInfo
-    from odradek.network.server.requests.request import Request
 
 _ARRIVED_BYTES: Final = 8 << 20
 """More than a socket's receive buffer holds by default. It ends the reading of a peer that keeps sending."""
 
+Frame = tuple[int, bytes | memoryview]
+"""The size that a frame announces, and those of its bytes that have arrived."""
 
-class KnownHeader(NamedTuple):
-    """The header of a connection's last grouped request; the next is nearly always equal but for its correlation id."""
 
-    key_and_version: int
-    """The first four bytes, as an int32."""
+@dataclass(slots=True)
+class KnownHeader:
+    """A request header without its correlation id. `start` and `tail` are the bytes before and after that."""
+
+    start: bytes
     tail: bytes
-    """The bytes after the correlation id."""
+    body_offset: int
+    spec: ApiSpec
     api_key: int
     api_version: int
     client_id: str
-    spec: ApiSpec
-    body_offset: int
-    group: list[Request]
+    unknown_tags: dict[int, bytes] | None
 
 
 class ServerConnection:
@@ -44,10 +46,8 @@ class ServerConnection:
     __slots__ = (
         "address",
         "ahead",
-        "ahead_at",
         "authenticator",
         "body",
-        "body_pooled",
         "buffers_input",
         "closed",
         "fd",
@@ -59,6 +59,7 @@ class ServerConnection:
         "last_active_ns",
         "last_header",
         "outbox",
+        "pooled",
         "reading",
         "recv_into",
         "rest",
@@ -81,12 +82,11 @@ class ServerConnection:
         self.authenticator: Authenticator | None = None
         self.flow = Flow()
         self.last_active_ns = info.opened_ns = now_ns
-        # Input: bytes that came together with an earlier request, the first few bytes of a frame, or a part of a body.
-        self.ahead: memoryview | None = None
-        self.ahead_at = 0
+        # Input: the next frames that have not started, the bytes behind them, or a part of a large one.
+        self.ahead: list[Frame] = []
         self.rest = b""
         self.body: memoryview | None = None
-        self.body_pooled = 0
+        self.pooled = 0  # what the frame that it has begun occupies in the memory pool
         self.filled = 0
         self.last_header: KnownHeader | None = None
         # Output.

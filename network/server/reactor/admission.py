@@ -18,10 +18,7 @@ if TYPE_CHECKING:
 
 
 class Admission:
-    """The part of `RequestReader` that admits or refuses a connection, and counts how often.
-
-    `pooled` is the number of bytes that a frame occupies in the memory pool.
-    """
+    """The part of `RequestReader` that admits or refuses a connection, and counts how often."""
 
     def __init__(self, table: ConnectionTable, writer: ResponseWriter, memory_pool: MemoryPool | None) -> None:
         self.expired_sessions = 0
@@ -51,9 +48,7 @@ class Admission:
             if transport.principal is not None:
                 connection.info.principal = transport.principal
 
-    def _admit(
-        self, connection: ServerConnection, header: RequestHeader, frame: memoryview, pooled: int, now: int
-    ) -> bool:
+    def _admit(self, connection: ServerConnection, header: RequestHeader, frame: bytes | memoryview, now: int) -> bool:
         """Whether an authenticated connection's request may be served; False when it has been dealt with."""
         authenticator = connection.authenticator
         assert authenticator is not None
@@ -62,20 +57,20 @@ class Admission:
                 return True
         except SessionExpired:
             self.expired_sessions += 1
-            self._refuse(connection, pooled, "session expired")
+            self._refuse(connection, "session expired")
             return False
-        self._authenticate(connection, frame, pooled)
+        self._authenticate(connection, frame)
         return False
 
-    def _authenticate(self, connection: ServerConnection, frame: memoryview, pooled: int) -> None:
-        self._give_back(pooled)
+    def _authenticate(self, connection: ServerConnection, frame: bytes | memoryview) -> None:
+        self._give_back(connection)
         authenticator = connection.authenticator
         assert authenticator is not None
         if not authenticator.complete and len(frame) > authenticator.max_frame_bytes:
             self._table.close(connection, f"sent {len(frame)} bytes before authentication", logging.WARNING)
             return
         try:
-            step = authenticator.receive(frame)
+            step = authenticator.receive(memoryview(frame))
         except ProtocolError as error:
             self._table.close(connection, f"failed authentication: {error}", logging.WARNING)
             return
@@ -100,10 +95,12 @@ class Admission:
             connection.outbox.extend(answer)
             self._writer.flush(connection)
 
-    def _refuse(self, connection: ServerConnection, pooled: int, reason: str, level: int = logging.WARNING) -> None:
-        self._give_back(pooled)
+    def _refuse(self, connection: ServerConnection, reason: str, level: int = logging.WARNING) -> None:
+        self._give_back(connection)
         self._table.close_in_order(connection, reason, level)
 
-    def _give_back(self, pooled: int) -> None:
+    def _give_back(self, connection: ServerConnection) -> None:
+        """The frame that the connection has begun does not become a request."""
+        pooled, connection.pooled = connection.pooled, 0
         if pooled and self._memory_pool is not None:
             self._memory_pool.release(pooled)

@@ -3,6 +3,8 @@
 The holder of the baton owns the loop and its connections. For work that may wait for a disk it *leaves*: it touches
 none of that state until it has *come back*. While it is away the baton can be seized and given to a new thread. The old
 one finishes its work as a handler thread would, and then unwinds with `Replaced`.
+
+While the loop waits for its sockets, the thread of another processor may borrow that state for work that cannot block.
 """
 
 from __future__ import annotations
@@ -21,14 +23,17 @@ class Replaced(SystemExit):
 
 
 class Baton:
-    """Lock-free: of a thread that comes back and one that seizes, only one can pop the entry of `away`."""
+    """Of a thread that comes back and one that seizes, only one can pop the entry of `away`."""
 
-    __slots__ = ("_checks", "_seen", "absences", "away", "holder", "steps")
+    __slots__ = ("_checks", "_seen", "absences", "awake", "away", "holder", "steps")
 
     def __init__(self) -> None:
         self.holder = 0
         self.away: dict[int, object] = {}
         """The holder's id while it is away, and what it has taken along."""
+        self.awake = threading.Lock()
+        """It is held, except while the loop waits for its sockets. Whoever acquires it then has borrowed the state."""
+        self.awake.acquire()
         self.absences = 0
         self.steps: deque[Callable[[], None]] = deque()
         """What the handler of a group has left for the rest of the turn."""

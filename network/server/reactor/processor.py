@@ -3,7 +3,7 @@
 Each turn of the loop reads all ready connections; `flow` says when one may give its next request. The request runs
 right here (the inline rule), alone or in a group with the turn's other requests of its API, or goes through the request
 channel to a handler. Its response comes back through the writer and is written: at once when it was produced on this
-thread, else after a wake-up that serves every response that waits.
+thread or by another processor while this one waits, else after a wake-up that serves every response that waits.
 
 If a disk stops the thread, a new one takes over the loop: see `baton` and `event_loop`.
 """
@@ -28,7 +28,7 @@ from odradek.network.server.event_loop import EventLoop
 from odradek.network.server.limits.connection_budget import ConnectionBudget
 from odradek.network.server.reactor.baton import Replaced
 from odradek.network.server.reactor.request_reader import RequestReader
-from odradek.network.server.reactor.response_writer import ResponseWriter
+from odradek.network.server.reactor.response_writer import ResponseWriter, let_thread_borrow_loops
 from odradek.network.server.reactor.turn_selector import TurnSelector
 from odradek.network.server.reactor.wake_up import WakeUp
 from odradek.network.server.requests.channel import RequestChannel
@@ -324,6 +324,7 @@ class Processor:
     def _new_selector(self) -> TurnSelector:
         selector = TurnSelector(self._clock)
         selector.readers, selector.on_turn = self._table.readers, self._reader.on_turn
+        selector.awake = self._writer.baton.awake
         return selector
 
     def _begin(self) -> None:
@@ -335,6 +336,7 @@ class Processor:
     @awaited()
     def _run(self, first: Callable[[], None]) -> None:
         self._writer.thread_id = threading.get_ident()
+        let_thread_borrow_loops()
         try:
             self._loop.run(first)
         except Replaced:

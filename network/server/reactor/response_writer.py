@@ -6,29 +6,18 @@ import logging
 import select
 import socket
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from operator import call
-from threading import get_ident
-from typing import TYPE_CHECKING, Any, Final
+from threading import get_ident, local
+from typing import TYPE_CHECKING, Any, cast
 
 from odradek.network.protocol.file_range import FileRange, release_parts
-from odradek.network.server.connections.flow import CLOSING, OUTPUT, THROTTLED
+from odradek.network.server.connections.flow import CLOSING, OUTPUT, THROTTLED, Answer
 from odradek.network.server.connections.outbox import COLD, DONE, ShortFile, read_small_ranges
 from odradek.network.server.connections.server_connection import ServerConnection
 from odradek.network.server.reactor.baton import Baton, Replaced
-from odradek.network.server.requests.request import (
-    AGAIN,
-    CLOSE_CONNECTION,
-    CLOSE_LATER,
-    NO_OP,
-    READ_ON,
-    RESUME,
-    SEND,
-    START_THROTTLING,
-    STEP,
-)
 from odradek.platform.disk import awaited, read_through
 
 if TYPE_CHECKING:
@@ -41,17 +30,16 @@ if TYPE_CHECKING:
 logger = logging.getLogger("network.server.response_writer")
 
 _SHORT = 1024
-_ENDINGS: Final = frozenset({SEND, NO_OP, CLOSE_CONNECTION})
+_this_thread = local()
 _HUNG_UP = getattr(select, "POLLRDHUP", None)
 
 
 class ResponseWriter:
     """Writes the responses of one processor's connections.
 
-    `respond` may be called from any thread: a response produced on the processor's own thread is written at once, any
-    other is queued and `wake` is called. The queue holds a few entries at most for each request that is owed a
-    response.
-    Everything else runs on the processor's thread.
+    The methods of `Responder` may be called from any thread. On the processor's own they act at once. Any other queues
+    the work and calls `wake`; the queue holds a few entries at most for each request that is owed a response.
+    Everything else runs on the processor's thread, or on one that has borrowed its loop.
     """
 
     def __init__(
@@ -71,16 +59,18 @@ class ResponseWriter:
         self.baton = Baton()
         self._table = table
         self._metrics = request_metrics
-        self._record = request_metrics.record
         self._cold_reads = cold_reads
         self.now_ns = clock.monotonic_ns
         self._wake = wake
-        self._queue: deque[tuple[Request, int, Any]] = deque()
+        self._queue: deque[tuple[Callable[..., object], tuple[Any, ...]]] = deque()
+        # These two are not local to `_send`, so that a thread that takes over finds them.
+        self._due: deque[Answer] = deque()
+        self._ended: list[Request] = []  # for the metrics
         self._stopped = False
 
     @property
     def thread_id(self) -> int:
-        """The processor's thread."""
+        """The processor's thread, which sets this itself."""
         return self.baton.holder
 
     @thread_id.setter
@@ -91,75 +81,57 @@ class ResponseWriter:
         """Responses that wait for the processor."""
         return len(self._queue)
 
-    def respond(self, request: Request, kind: int, payload: Any) -> None:
-        """Take a response or a throttle marker for a request of this processor."""
-        me, baton = get_ident(), self.baton
-        was_away = baton.away.pop(me, None)
-        if kind != AGAIN and (was_away or me == baton.holder):
-            try:
-                if kind == STEP:
-                    baton.steps.append(payload)
-                else:
-                    self._deliver(request, kind, payload, request.response_ready_ns)
-            except Replaced:
-                if not was_away:
-                    raise
-                was_away = None  # the handler goes on, and finds out when it is done
-            finally:
-                if was_away:
-                    baton.away[me] = was_away
-            return
-        if was_away:
-            baton.away[me] = was_away
-        self._queue.append((request, kind, payload))
-        if self._stopped:
-            self.discard()
-        else:
-            self._wake()
+    # -- from any thread -----------------------------------------------------------------------------------------
 
-    def respond_group(self, requests: list[Request], frames: list[bytes], error_codes: tuple[int, ...]) -> None:
-        """Answer requests of one turn and API with encoded frames. One reading of the clock serves them all."""
-        me, baton = get_ident(), self.baton
-        was_away = baton.away.pop(me, None)
-        try:
-            others = self._send_group(requests, frames, error_codes, was_away is not None or me == baton.holder)
-        finally:
-            if was_away:
-                baton.away[me] = was_away
-        for request, frame in others:
-            self.respond(request, SEND, [frame])
-
-    def _send_group(
-        self, requests: list[Request], frames: list[bytes], error_codes: tuple[int, ...], is_here: bool
-    ) -> list[tuple[Request, bytes]]:
-        """Send the frames that need nothing but a write. Returns the others."""
+    def send(self, requests: list[Request], frames: Sequence[list[Any] | None], error_codes: Sequence[int]) -> None:
         now = self.now_ns()
-        is_here = is_here and not self._metrics.is_logging
-        sent_requests, others = [], []
-        for request, frame in zip(requests, frames):  # noqa: B905  (the keyword makes the call several times slower)
-            connection: ServerConnection = request.link
+        for request in requests:
             request.response_ready_ns = now
-            if is_here and connection.flow.settles_alone(request):
-                try:
-                    sent = connection.send(frame)
-                except OSError:  # the flush deals with it
-                    sent = 0
-                if sent == len(frame):
-                    sent_requests.append(request)
-                    if not connection.reading or connection.ahead is not None or connection.buffers_input:
-                        self.answered(connection)
-                    continue
-                connection.flow.unsent.append(request)
-                connection.outbox.extend([frame[sent:]])
-                self._table.loop.call_soon(self._flush_unsent, connection)
-            else:
-                others.append((request, frame))
-            request.dequeued_ns = request.dequeued_ns or request.received_ns
-            request.response_dequeued_ns = now
             request.error_codes = error_codes
-        if sent_requests:
-            self._metrics.record_group(sent_requests, error_codes, now, self.now_ns())
-        return others
+        answers = zip(requests, frames)  # noqa: B905  (the keyword makes the call several times slower)
+        if not self._borrows_loop(frames):
+            self._on_loop(self._send, answers)
+            return
+        try:
+            self._send(answers)
+        finally:
+            if self._table.loop.has_calls_due:
+                self._wake()
+            self.baton.awake.release()
+
+    def _borrows_loop(self, frames: Sequence[list[Any] | None]) -> bool:
+        """Acquire the baton's `awake` if this thread may send in the place of a waiting loop, and spare it a wake-up.
+
+        A write passes between the processors of the clients' and the brokers' listener twice. Other threads may hold
+        locks that the closing of a connection needs, and nobody could take over from a borrower that reads a file.
+        """
+        if not self.baton.awake.acquire(False):
+            return False
+        is_next = not self._queue and not self._due
+        if is_next and hasattr(_this_thread, "is_processor") and all(each and len(each) == 1 for each in frames):
+            return True
+        self.baton.awake.release()
+        return False
+
+    def close_later(self, request: Request, delay_ms: int) -> None:
+        self._on_loop(self._table.loop.call_later, delay_ms / 1000, self._end_input, request.link)
+
+    def read_on(self, request: Request, depth: int, release: Callable[[], None]) -> None:
+        self._on_loop(self._read_on, request, depth, release)
+
+    def start_throttle(self, request: Request, delay_ms: int) -> None:
+        self._on_loop(self._throttle, request.link, delay_ms)
+
+    def continue_in_turn(self, request: Request, work: Callable[[], None]) -> None:
+        me, away = get_ident(), self.baton.away
+        if was_away := away.pop(me, None):
+            self.baton.steps.append(work)
+            away[me] = was_away
+        else:  # the turn is another thread's now
+            self._on_loop(self._run, request, work)
+
+    def dispatch_again(self, request: Request) -> None:
+        self._enqueue(self._run, (request, None))  # never within the handler that asks for it
 
     def is_gone(self, request: Request) -> bool:
         """From any thread. While a request is in service its connection is not read, so the system is asked."""
@@ -167,110 +139,136 @@ class ResponseWriter:
         # Should it be closed right now, and its number be another's, then the next to ask will know.
         return connection.closed or has_hung_up(connection.fd)
 
-    def deliver_queued(self) -> None:
-        """Write every response that waits now."""
-        queue = self._queue
-        for _ in range(len(queue)):
-            request, kind, payload = queue.popleft()
-            self._deliver(request, kind, payload, self.now_ns())
+    def _on_loop(self, work: Callable[..., object], *arguments: Any) -> None:
+        """Do it now if this thread has the baton, or is away and can take it back for so long. Else queue it."""
+        me, away = get_ident(), self.baton.away
+        was_away = away.pop(me, None)
+        if was_away is None and me != self.baton.holder:
+            self._enqueue(work, arguments)
+            return
+        try:
+            work(*arguments)
+        except Replaced:
+            if not was_away:
+                raise
+            was_away = None  # the handler goes on, and finds out when it is done
+        finally:
+            if was_away:
+                away[me] = was_away
+
+    def _enqueue(self, work: Callable[..., object], arguments: tuple[Any, ...]) -> None:
+        self._queue.append((work, arguments))
+        if self._stopped:
+            self._discard()
+        else:
+            self._wake()
 
     def stop(self) -> None:
         """From now on responses are dropped."""
         self._stopped = True
-        self.discard()
+        self._discard()
 
-    def discard(self) -> None:
+    def _discard(self) -> None:
         while True:
             try:
-                request, kind, payload = self._queue.popleft()
+                work, arguments = self._queue.popleft()
             except IndexError:
                 return
-            if kind == SEND:
-                release_parts(payload)
-            elif kind == READ_ON:
-                _, release = payload
-                release()
-            request.link.flow.release(request)
+            if work == self._send:
+                for request, parts in arguments[0]:
+                    request.link.flow.release(request)
+                    release_parts(parts or [])
+            elif work == self._read_on:
+                arguments[2]()
 
-    # -- one response --------------------------------------------------------------------------------------------
+    # -- on the processor's thread -------------------------------------------------------------------------------
 
-    def _deliver(self, request: Request, kind: int, payload: Any, taken_ns: int) -> None:
-        connection: ServerConnection = request.link
-        try:
-            if kind in _ENDINGS:
-                request.response_dequeued_ns = taken_ns
-                if not connection.is_lent and connection.flow.settles(request):
-                    self._end(connection, request, kind, payload)
-                    if connection.flow.owed:
-                        self._end_due(connection)
-                elif not connection.flow.keeps((request, kind, payload)):
-                    self._drop(request, kind, payload)
-            elif kind == READ_ON:
-                connection.flow.read_on(request, *payload)
-                self.answered(connection)
-            elif kind in (RESUME, STEP):
-                # Also if the connection has closed, as a request in the handler pool continues.
-                self.baton.run(call, payload)
-            elif kind == AGAIN:
-                self.dispatch(request)
-            elif kind == CLOSE_LATER:
-                self._table.loop.call_later(payload / 1000, self._end_input, connection)
-            elif kind == START_THROTTLING and not connection.closed:
-                self._throttle(connection, payload)
-        except Exception:
-            logger.exception("closing %s: a response could not be delivered", connection.info.id)
-            self._table.close(connection)
+    def deliver_queued(self) -> None:
+        """Do what other threads have queued, after what a thread that lost the baton has left."""
+        if self._due or self._ended:
+            self._send(())
+        queue = self._queue
+        for _ in range(len(queue)):
+            work, arguments = queue.popleft()
+            try:
+                work(*arguments)
+            except Exception:
+                logger.exception("cannot do what another thread has queued")
 
-    def _end_due(self, connection: ServerConnection) -> None:
-        """Send the responses that have waited for an earlier one."""
-        while (answer := connection.flow.next_due()) is not None:
-            request, kind, payload = answer
-            request.response_dequeued_ns = self.now_ns()
-            self._end(connection, request, kind, payload)
+    def _send(self, answers: Iterable[Answer]) -> None:
+        """Write each response whose turn it is, and keep the others. What the socket leaves goes to the outbox."""
+        due, now = self._due, self.now_ns()
+        due.extend(answers)
+        while due:
+            request, parts = due.popleft()
+            request.response_dequeued_ns = now
+            connection: ServerConnection = request.link
+            flow = connection.flow
+            try:
+                if connection.is_lent or not flow.settles(request):
+                    if not flow.keeps((request, parts)):
+                        self._drop(request, parts)
+                    continue
+                if flow.owed and parts is not None and (answer := flow.next_due()):
+                    due.appendleft(answer)
+                if not parts:
+                    self._end_without_bytes(connection, request, closes=parts is None)
+                    continue
+                if len(parts) > 1:
+                    parts = self._with_small_ranges(connection, request, parts)
+                if len(parts) == 1:
+                    data = parts[0]
+                    # Short responses go out together if more are owed, or if the reader has more requests at hand.
+                    if (flow.owed or (flow.in_service and connection.ahead)) and len(data) <= _SHORT:
+                        self._keep_for_flush(connection, request, parts)
+                        continue
+                    if not flow.unsent:
+                        try:
+                            sent = connection.send(data)
+                        except BlockingIOError:
+                            sent = 0
+                        if sent == len(data):
+                            self._ended.append(request)
+                            if connection.ahead or connection.buffers_input or not connection.reading:
+                                self.answered(connection)
+                            continue
+                        parts = [memoryview(data)[sent:]]
+            except Exception as error:
+                self._ended.append(request)
+                self._close_after(connection, error)
+                continue
+            flow.unsent.append(request)
+            connection.outbox.extend(parts)
+            self.flush(connection)
+        if self._ended:
+            self._record([])
 
-    def _end(self, connection: ServerConnection, request: Request, kind: int, payload: Any) -> None:
-        """It is this request's turn."""
-        if kind == SEND:
-            self._send(connection, request, payload)
-            return
-        self._record(request, request.response_dequeued_ns)
-        if kind == NO_OP:
-            self.answered(connection)
-        else:
+    def _record(self, requests: list[Request]) -> None:
+        """Count these, after those that have ended before them."""
+        ended, self._ended = self._ended + requests, []
+        self._metrics.record(ended, self.now_ns())
+
+    def _end_without_bytes(self, connection: ServerConnection, request: Request, *, closes: bool) -> None:
+        self._ended.append(request)
+        if closes:
             self._abandon(connection)  # no response may follow a missing one
             logger.debug("connection %s: closed instead of a response", connection.info.id)
             self.flush(connection)
+        else:
+            self.answered(connection)
 
-    def _send(self, connection: ServerConnection, request: Request, parts: list[Any]) -> None:
+    def _keep_for_flush(self, connection: ServerConnection, request: Request, parts: list[Any]) -> None:
         flow = connection.flow
-        if len(parts) > 1:
-            parts = self._lend(connection, read_small_ranges, parts, partial(self._send_late, connection, request))
-            if isinstance(parts, Exception):
-                raise parts
-        single = len(parts) == 1
-        # Short responses go out together if more are owed, or if the serving loop has more requests at hand.
-        has_more = flow.owed or (connection.ahead is not None and flow.in_service)
-        together = has_more and single and len(parts[0]) <= _SHORT
-        if single and not together and not flow.unsent:
-            try:
-                sent = connection.send(parts[0])
-            except BlockingIOError:
-                sent = 0
-            except OSError as error:
-                self._record(request, self.now_ns())
-                self._table.close_lost(connection, error, " while responding")
-                return
-            if sent == len(parts[0]):
-                self._record(request, self.now_ns())
-                self.answered(connection)
-                return
-            parts = [memoryview(parts[0])[sent:]]
         flow.unsent.append(request)
         connection.outbox.extend(parts)
-        if not together:
-            self.flush(connection)
-        elif flow.owed and len(flow.unsent) == 1:
+        if flow.owed and len(flow.unsent) == 1:  # else the reader flushes
             self._table.loop.call_soon(self._flush_unsent, connection)
+
+    def _with_small_ranges(self, connection: ServerConnection, request: Request, parts: list[Any]) -> list[Any]:
+        read = self._lend(connection, read_small_ranges, parts, partial(self._send_late, connection, request))
+        if isinstance(read, Exception):
+            raise RuntimeError("cannot read the records") from read
+        return cast("list[Any]", read)
 
     def _send_late(self, connection: ServerConnection, request: Request, parts: list[Any] | Exception) -> None:
         connection.flow.unsent.append(request)
@@ -278,12 +276,11 @@ class ResponseWriter:
             connection.outbox.extend(parts)
         self._go_on(connection, parts)
 
-    def _drop(self, request: Request, kind: int, payload: Any) -> None:
+    def _drop(self, request: Request, parts: list[Any] | None) -> None:
         """A response for a connection that is gone."""
         request.link.flow.release(request)
-        if kind == SEND:
-            release_parts(payload)
-        self._count_dropped(request)
+        release_parts(parts or [])
+        self._record([request])
         logger.debug("dropped a response to %s, which is gone", request.connection.id)
 
     def forget(self, connection: ServerConnection) -> None:
@@ -291,19 +288,27 @@ class ResponseWriter:
         if not connection.is_lent:
             connection.outbox.clear(keep=connection.warming)
         self._abandon(connection)
-        for request in connection.flow.unsent:
-            self._count_dropped(request)
+        self._record(connection.flow.unsent)
         connection.flow.unsent.clear()
 
     def _abandon(self, connection: ServerConnection) -> None:
         for answer in connection.flow.close():
             self._drop(*answer)
 
-    def _count_dropped(self, request: Request) -> None:
-        now = self.now_ns()
-        if not request.response_dequeued_ns:
-            request.response_dequeued_ns = now
-        self._record(request, now)
+    def _read_on(self, request: Request, depth: int, release: Callable[[], None]) -> None:
+        request.link.flow.read_on(request, depth, release)
+        self.answered(request.link)
+
+    def _run(self, request: Request, work: Callable[[], None] | None) -> None:
+        """Continue with a request, or dispatch it. Also if the connection has closed, as in the handler pool."""
+        try:
+            if work is None:
+                self.dispatch(request)
+            else:
+                self.baton.run(call, work)
+        except Exception:
+            logger.exception("closing %s: its request could not be continued", request.connection.id)
+            self._table.close(request.link)
 
     # -- writing -------------------------------------------------------------------------------------------------
 
@@ -320,9 +325,7 @@ class ResponseWriter:
             flow.unpause(OUTPUT)
             self._table.stop_writing(connection)
             if flow.unsent:
-                now = self.now_ns()
-                for request in flow.unsent:
-                    self._record(request, now)
+                self._record(flow.unsent)
                 flow.unsent.clear()
             self.answered(connection)
             return
@@ -343,7 +346,7 @@ class ResponseWriter:
         elif isinstance(error, OSError):
             self._table.close_lost(connection, error, " while responding")
         else:
-            logger.error("closing %s: cannot read the data for its response", connection.info.id, exc_info=error)
+            logger.error("closing %s: cannot deliver its response", connection.info.id, exc_info=error)
             self._table.close(connection)
 
     def on_writable(self, connection: ServerConnection) -> None:
@@ -362,7 +365,7 @@ class ResponseWriter:
             if flow.pauses & CLOSING and not (flow.owed or flow.unsent):
                 self._table.close(connection)
             return
-        if connection.ahead is not None or (connection.buffers_input and connection.has_input()):
+        if connection.ahead or (connection.buffers_input and connection.has_input()):
             # Not from here: this may run inside the handler of another connection's request.
             self._table.loop.call_soon(self.resume, connection)
         elif not connection.reading:
@@ -377,6 +380,8 @@ class ResponseWriter:
 
     def _throttle(self, connection: ServerConnection, delay_ms: int) -> None:
         """If a new quota finds several requests under way, the last one's delay accounts for them all."""
+        if connection.closed:
+            return
         if connection.throttle is not None:
             connection.throttle.cancel()
         connection.flow.pause(THROTTLED)
@@ -423,7 +428,8 @@ class ResponseWriter:
             self._close_after(connection, outcome)
         else:
             self.flush(connection)
-            self._end_due(connection)
+            if answer := connection.flow.next_due():
+                self._send([answer])
 
     # -- cold file ranges ----------------------------------------------------------------------------------------
 
@@ -451,6 +457,11 @@ class ResponseWriter:
             self._table.loop.call_soon_threadsafe(function, *arguments)
         except RuntimeError:  # the loop is closed, and with it the connection
             function(*arguments)
+
+
+def let_thread_borrow_loops() -> None:
+    """For the rest of its life, so only a thread that runs nothing but a processor may call this."""
+    _this_thread.is_processor = True
 
 
 def has_hung_up(fd: int) -> bool:

@@ -8,20 +8,16 @@ usual. A successor has the header of its predecessor and has arrived with it, so
 from __future__ import annotations
 
 from collections.abc import Callable
-from struct import Struct
 from threading import get_ident
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-from odradek.network.protocol.header import RequestHeader
-from odradek.network.server.requests.request import Request
+from odradek.network.protocol.errors import ProtocolError
+from odradek.network.server.reactor.frames import cut_more, request_in
 
 if TYPE_CHECKING:
     from odradek.network.server.connections.server_connection import ServerConnection
     from odradek.network.server.reactor.baton import Baton
-
-_INT: Final = Struct(">i").unpack_from
-_CORRELATION_ID, _CLIENT_ID = 4, 8
-"""Their places in a header, which begins with the API's key and version."""
+    from odradek.network.server.requests.request import Request
 
 
 class Successors:
@@ -34,19 +30,19 @@ class Successors:
     def peek(self, request: Request, depth: int) -> Request | None:
         """The connection's next request, if it is at hand and fewer than `depth` are unanswered."""
         connection: ServerConnection = request.link
-        view, at, offset = connection.ahead, connection.ahead_at + 4, request.body_offset
-        if view is None or at > len(view) or not connection.flow.has_room_behind(request, depth):
+        ahead = connection.ahead[:1]
+        if not ahead or not connection.flow.has_room_behind(request, depth):
             return None
-        (size,) = _INT(view, at - 4)
-        if not offset <= size <= min(self._max_bytes, len(view) - at):
+        size, frame = ahead[0]
+        if not len(frame) == size <= self._max_bytes:
             return None
-        frame, earlier, known = view[at : at + size], request.frame, request.header
-        if _INT(frame) != _INT(earlier) or frame[_CLIENT_ID:offset] != earlier[_CLIENT_ID:offset]:
+        try:
+            successor = request_in(frame, connection, request.responder, request.received_ns)
+        except ProtocolError:  # its own turn reports this
             return None
-        header = RequestHeader(known.api_key, known.api_version, _INT(frame, _CORRELATION_ID)[0], known.client_id)
-        return Request(
-            header, request.spec, frame, offset, request.connection, request.responder, connection, request.received_ns
-        )
+        ours, its = request.header, successor.header
+        is_alike = its.api_key == ours.api_key and its.api_version == ours.api_version
+        return successor if is_alike and its.client_id == ours.client_id else None
 
     def start(self, request: Request, successor: Request, release: Callable[[], None]) -> bool:
         """Take what `peek` has just returned; see `Request.read_on` for `release`. False if the baton is lost."""
@@ -56,9 +52,9 @@ class Successors:
             return False
         connection.flow.read_on(request, 1, release)
         connection.flow.begin(successor)
-        connection.ahead_at += 4 + successor.size
-        if connection.ahead_at == len(connection.ahead):
-            connection.ahead = None
+        del connection.ahead[0]
+        if connection.rest and not connection.ahead:
+            cut_more(connection, self._max_bytes)
         self._baton.absences += 1
         away[me] = was_away
         return True

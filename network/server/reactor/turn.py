@@ -30,7 +30,7 @@ class Turn:
 
     def __init__(self, handlers: Mapping[int, GroupHandler], dispatch: Callable[[Request], None], baton: Baton) -> None:
         self.groups: dict[int, list[Request]] = {key: [] for key in handlers}
-        """By API key. Each list stays the same object, so that connections can refer to it."""
+        """By API key."""
         self._handlers = [(self.groups[key], handler) for key, handler in handlers.items()]
         self._dispatch = dispatch
         self._baton = baton

@@ -6,6 +6,7 @@ import logging
 import os
 import select
 import selectors
+import threading
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
@@ -66,9 +67,11 @@ class _TimedSelector(Selector):
 class TurnSelector(_TimedSelector):
     """Passes the connections that one poll finds readable to `on_turn`, and all other events to asyncio.
 
-    `readers` are the connections registered for reading, by descriptor. Set both before the loop runs.
+    `readers` are the connections registered for reading, by descriptor, and `awake` is the baton's. Set all three
+    before the loop runs.
     """
 
+    awake: threading.Lock
     readers: dict[int, ServerConnection]
     on_turn: Callable[[list[ServerConnection]], None]
 
@@ -83,7 +86,11 @@ class TurnSelector(_TimedSelector):
             readable = selectors.EVENT_READ
         else:
             self.begin_wait()
-            events = self._epoll.poll(timeout, _MAX_EVENTS)
+            self.awake.release()  # only epoll notices a socket that is registered during its wait
+            try:
+                events = self._epoll.poll(timeout, _MAX_EVENTS)
+            finally:
+                self.awake.acquire()
             self.end_wait()
             readable = select.EPOLLIN
         readers = self.readers

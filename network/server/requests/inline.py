@@ -45,13 +45,4 @@ class InlineRule:
             return False
 
 
-def at_most(size: int) -> Predicate:
-    """A predicate that allows requests of up to `size` bytes."""
-
-    def allows(request: Request) -> bool:
-        return request.size <= size
-
-    return allows
-
-
 NEVER = InlineRule({})

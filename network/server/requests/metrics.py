@@ -1,7 +1,7 @@
 """Times, sizes, errors and rates of requests, by API (`kafka.network:type=RequestMetrics`).
 
-A finished request costs the processor one append; the histograms are fed in batches. Times are whole milliseconds, so
-most values of a batch are equal.
+Requests that were read and answered together are counted together, and the histograms are fed in batches. Times are
+whole milliseconds, so most values of a batch are equal.
 """
 
 from __future__ import annotations
@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable
 from functools import cache, partial
-from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 
 from odradek.network.protocol.api import API, ApiKey
@@ -26,9 +25,7 @@ RequestLog = Callable[[], "Callable[[Request, int], None] | None"]
 GROUP = "kafka.network"
 TYPE = "RequestMetrics"
 _MS = 1_000_000
-_PENDING_BOUND = 1024
-_GROUPED_BOUND = 8192
-_VERSION, _SIZE, _CONVERSION = attrgetter("header.api_version"), attrgetter("size"), attrgetter("conversion")
+_PENDING_BOUND = 4096
 _HISTOGRAMS = (
     "RequestBytes",
     "RequestQueueTimeMs",
@@ -41,7 +38,6 @@ _HISTOGRAMS = (
 )
 _WITH_RECORDS = frozenset({"Produce", "Fetch"})
 _CONVERSION_HISTOGRAMS = ("MessageConversionsTimeMs", "TemporaryMemoryBytes")
-_NO_CONVERSION = (0, 0)
 
 
 def no_request_log() -> None:
@@ -57,14 +53,10 @@ class RequestMetrics:
     def __init__(self, metrics: Metrics, request_log: RequestLog = no_request_log) -> None:
         self._request_log = request_log
         self._log = request_log()
-        self.is_logging = self._log is not None
-        """Whether a request log wants each request with its own times, so that `record_group` will not do."""
-        self._groups: dict[tuple[Any, ...], list[int]] = {}  # the versions of requests that are alike
-        # By the names that requests count as. Nearly all differ in these, so they are counted apart from the rest.
-        self._sizes: defaultdict[tuple[str, ...], list[int]] = defaultdict(list)
-        self._converted: defaultdict[tuple[str, ...], list[tuple[int, int] | None]] = defaultdict(list)
-        self._grouped = 0
-        self._pending: list[tuple[Any, ...]] = []
+        # The sizes of the requests that are alike in all else, and the conversions by the names that they count as.
+        self._sizes: defaultdict[tuple[Any, ...], list[int]] = defaultdict(list)
+        self._converted: defaultdict[tuple[str, ...], list[tuple[int, int]]] = defaultdict(list)
+        self._pending = 0
         # Kept, because the registry builds a name and takes a lock for each look-up.
         self._histograms = cache(partial(_histograms_of, metrics))
         self._meter = cache(partial(metrics.meter, GROUP, TYPE))
@@ -73,109 +65,67 @@ class RequestMetrics:
         """Requests counted since the start; like `request_bytes` up to date with the last flush."""
         self.request_bytes = 0
 
-    def record(self, request: Request, done_ns: int) -> None:
-        if self._log is not None:
-            self._log(request, done_ns)
-        header = request.header
-        self._sizes[request.metric_names].append(request.size)
-        self._converted[request.metric_names].append(request.conversion)
-        pending = self._pending
-        pending.append(
-            (
-                request.metric_names,
-                header.api_version,
-                request.received_ns,
-                request.dequeued_ns,
-                request.local_done_ns,
-                request.response_ready_ns,
-                request.response_dequeued_ns,
-                done_ns,
-                request.throttle_time_ms,
-                header.api_key,
-                request.error_codes,
-                request.connection,
-            )
-        )
-        if len(pending) >= _PENDING_BOUND:
-            self.flush()
-
-    def record_group(self, requests: list[Request], error_codes: tuple[int, ...], ready_ns: int, done_ns: int) -> None:
-        """Requests of one API, none of a deprecated version, that were read, handled and answered together."""
-        first = requests[0]
-        received = first.received_ns
-        handled = first.local_done_ns or ready_ns
-        alike = (
-            first.metric_names, first.header.api_key, error_codes, (handled - received) // _MS,
-            max(0, ready_ns - handled) // _MS, (done_ns - ready_ns) // _MS, (done_ns - received) // _MS,
-        )  # fmt: skip
-        self._groups.setdefault(alike, []).extend(map(_VERSION, requests))
-        self._sizes[first.metric_names].extend(map(_SIZE, requests))
-        self._converted[first.metric_names].extend(map(_CONVERSION, requests))
-        self._grouped += len(requests)
-        if self._grouped >= _GROUPED_BOUND:
+    def record(self, requests: list[Request], done_ns: int) -> None:
+        """Their responses are out, or dropped."""
+        first = None
+        for request in requests:
+            if self._log is not None:
+                self._log(request, done_ns)
+            if (
+                first is None
+                or request.response_ready_ns != first.response_ready_ns
+                or request.received_ns != first.received_ns
+                or request.throttle_time_ms != first.throttle_time_ms
+                or request.metric_names != first.metric_names
+                or request.error_codes != first.error_codes
+                or request.header.api_version != first.header.api_version
+            ):
+                first, names = request, request.metric_names
+                key, version = request.header.api_key, request.header.api_version
+                total = (done_ns - request.received_ns) // _MS
+                times = parts_ns(request, done_ns, _MS) if total else (0, 0, 0, request.throttle_time_ms, 0, 0)
+                sizes = self._sizes[(names, version, key, request.error_codes), times, total]
+                is_deprecated = version <= LAST_DEPRECATED.get(key, -1)
+            sizes.append(request.size)
+            if request.conversion is not None:
+                self._converted[names].append(request.conversion)
+            if is_deprecated:
+                client = request.connection.software_name, request.connection.software_version
+                for name in names:
+                    self._deprecated.mark(name, version, client, 1)
+        self._pending += len(requests)
+        if self._pending >= _PENDING_BOUND:
             self.flush()
 
     def flush(self) -> None:
         """Feed what has been recorded to the registry, and see whether the request log is on."""
         self._log = self._request_log()
-        self.is_logging = self._log is not None
-        pending, self._pending = self._pending, []
-        groups, self._groups, self._grouped = self._groups, {}, 0
-        counts: Counter[tuple[Any, ...]] = Counter()
-        for (names, key, codes, local, remote, sending, total), versions in groups.items():
-            for version, count in Counter(versions).items():
-                counts[names, version, key, codes, None, 0, local, remote, 0, 0, sending, total] += count
-        short: dict[tuple[Any, ...], int] = {}
-        for names, version, received, dequeued, local, ready, taken, done, throttle, key, codes, connection in pending:
-            if 0 <= taken - received < _MS and version > LAST_DEPRECATED.get(key, -1):
-                # As most are: answered within a millisecond, so that what came before the sending took none.
-                alike = names, version, key, codes, throttle, (done - taken) // _MS, (done - received) // _MS
-                short[alike] = short.get(alike, 0) + 1
-                continue
-            # A handler that answered before it returned did all its work locally.
-            local_end = local if received < local < ready else ready
-            values = (
-                names,
-                version,
-                key,
-                codes,
-                (connection.software_name, connection.software_version)
-                if version <= LAST_DEPRECATED.get(key, -1)
-                else None,
-                (dequeued - received) // _MS if dequeued > received else 0,
-                (local_end - dequeued) // _MS if local_end > dequeued > 0 else 0,
-                (ready - local_end) // _MS if ready > local_end > 0 else 0,
-                throttle,
-                (taken - ready) // _MS if taken > ready else 0,
-                (done - taken) // _MS if done > taken > 0 else 0,
-                (done - received) // _MS if done > received else 0,
-            )
-            counts[values] += 1
-        for (names, version, key, codes, throttle, sending, total), count in short.items():
-            counts[names, version, key, codes, None, 0, 0, 0, throttle, 0, sending, total] += count
-        self._feed(counts)
-        self._feed_sizes()
+        recorded, self._sizes, self._pending = self._sizes, defaultdict(list), 0
+        alike: defaultdict[tuple[Any, ...], list[tuple[int, ...]]] = defaultdict(list)
+        by_names: defaultdict[tuple[str, ...], list[int]] = defaultdict(list)
+        for (kind, times, total), sizes in recorded.items():
+            alike[kind].append((len(sizes), *times, total))
+            by_names[kind[0]] += sizes
+        self._feed(alike)
+        for names, sizes in by_names.items():
+            self._feed_sizes(names, sizes, self._converted.pop(names, []))
 
-    def _feed_sizes(self) -> None:
-        for names, sizes in self._sizes.items():
-            self.request_bytes += sum(sizes)
-            for name in names:
-                _update_all(self._histograms(name, _HISTOGRAMS)[0], sizes)
-                if name in _WITH_RECORDS:
-                    conversions = [conversion or _NO_CONVERSION for conversion in self._converted[names]]
-                    times, memory = self._histograms(name, _CONVERSION_HISTOGRAMS)
-                    _update_all(times, [time_ns and round(time_ns / _MS) for time_ns, _ in conversions])
-                    _update_all(memory, [size for _, size in conversions])
-        self._sizes.clear()
-        self._converted.clear()
+    def _feed_sizes(self, names: tuple[str, ...], sizes: list[int], conversions: list[tuple[int, int]]) -> None:
+        self.request_bytes += sum(sizes)
+        for name in names:
+            _update_all(self._histograms(name, _HISTOGRAMS)[0], sizes)
+            if name in _WITH_RECORDS:
+                times, memory = self._histograms(name, _CONVERSION_HISTOGRAMS)
+                _update_all(times, [round(time_ns / _MS) for time_ns, _ in conversions])
+                _update_all(memory, [size for _, size in conversions])
+                if unconverted := len(sizes) - len(conversions):
+                    times.update(0, unconverted)
+                    memory.update(0, unconverted)
 
-    def _feed(self, counts: Counter[tuple[Any, ...]]) -> None:
+    def _feed(self, alike: dict[tuple[Any, ...], list[tuple[int, ...]]]) -> None:
         """Requests that have waited differ in one or two of their times, so each histogram gets its own sums."""
-        alike: dict[tuple[Any, ...], list[tuple[int, ...]]] = {}
-        for values, count in counts.items():
-            alike.setdefault(values[:5], []).append((count, *values[5:]))
         errors: Counter[tuple[int, int]] = Counter()
-        for (names, version, key, codes, client), rows in alike.items():
+        for (names, version, key, codes), rows in alike.items():
             weights, *times = zip(*rows, strict=True)
             count, sums = sum(weights), [_weights_by_value(column, weights) for column in times]
             for code in set(codes):  # a response may have one for each of thousands of partitions
@@ -186,8 +136,6 @@ class RequestMetrics:
                     for value, weight in by_value.items():
                         histogram.update(value, weight)
                 self._meter("RequestsPerSec", request=name, version=str(version)).mark(count)
-                if client is not None:
-                    self._deprecated.mark(name, version, client, count)
         for (key, code), count in errors.items():
             self._meter("ErrorsPerSec", request=API[key].name, error=ErrorCode.of(code).name).mark(count)
 
@@ -263,25 +211,21 @@ def _update_all(histogram: Histogram, values: list[int]) -> None:
         histogram.update(value, count)
 
 
-def parts_ns(request: Request, done_ns: int) -> tuple[int, int, int, int, int, int]:
+def parts_ns(request: Request, done_ns: int, unit_ns: int = 1) -> tuple[int, int, int, int, int, int]:
     """The parts of a request's time: in the queue, local, remote, throttled, in the queue of answers, being sent.
 
     The throttle's is the time that a quota has held the answer back, which the parts before it do not include.
-    `RequestMetrics.flush` has the same rules, for many at a time and in whole milliseconds.
     """
-    received, dequeued, ready = request.received_ns, request.dequeued_ns, request.response_ready_ns
+    received, ready = request.received_ns, request.response_ready_ns
+    dequeued = request.dequeued_ns or received  # a group is served in the turn that reads it
     local, taken = request.local_done_ns, request.response_dequeued_ns
     # A handler that answered before it returned did all its work locally.
     local_end = local if received < local < ready else ready
     return (
-        _between(received, dequeued),
-        _between(dequeued, local_end),
-        _between(local_end, ready),
-        request.throttle_time_ms * _MS,
-        _between(ready, taken),
-        _between(taken, done_ns),
+        (dequeued - received) // unit_ns if dequeued > received else 0,
+        (local_end - dequeued) // unit_ns if local_end > dequeued else 0,
+        (ready - local_end) // unit_ns,
+        request.throttle_time_ms * _MS // unit_ns,
+        (taken - ready) // unit_ns if taken > ready > 0 else 0,
+        (done_ns - taken) // unit_ns if done_ns > taken > 0 else 0,
     )
-
-
-def _between(start_ns: int, end_ns: int) -> int:
-    return end_ns - start_ns if end_ns > start_ns > 0 else 0

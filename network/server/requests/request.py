@@ -18,19 +18,7 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("network.server.request")
 
-# Kinds of answer, as the responder sees them.
-SEND: Final = 0
-NO_OP: Final = 1
-CLOSE_CONNECTION: Final = 2
-START_THROTTLING: Final = 3
-RESUME: Final = 4
-STEP: Final = 5
-AGAIN: Final = 6
-CLOSE_LATER: Final = 7
-READ_ON: Final = 8
-
 _API_VERSIONS: Final = int(ApiKey.API_VERSIONS)
-_DROPPED: Final = memoryview(b"")
 
 
 class Conversion(Protocol):
@@ -51,13 +39,23 @@ class Responder(Protocol):
     successors: Any
     """See `reactor.successors`."""
 
-    def respond(self, request: Request, kind: int, payload: Any) -> None:
-        """SEND: the payload is the encoded parts. START_THROTTLING: milliseconds. RESUME: a function."""
+    def send(self, requests: list[Request], frames: Sequence[list[Any] | None], error_codes: Sequence[int]) -> None:
+        """End each request with its frame, which is a list of buffers and file ranges. All carry `error_codes`.
+
+        An empty list puts nothing on the wire, and None closes the connection.
+        """
         ...
 
-    def respond_group(self, requests: list[Request], frames: list[bytes], error_codes: tuple[int, ...]) -> None:
-        """Answer requests of one group with whole encoded frames, all of which carry `error_codes`."""
-        ...
+    # `Request` describes these.
+    def close_later(self, request: Request, delay_ms: int) -> None: ...
+
+    def read_on(self, request: Request, depth: int, release: Callable[[], None]) -> None: ...
+
+    def start_throttle(self, request: Request, delay_ms: int) -> None: ...
+
+    def continue_in_turn(self, request: Request, work: Callable[[], None]) -> None: ...
+
+    def dispatch_again(self, request: Request) -> None: ...
 
     def is_gone(self, request: Request) -> bool:
         """Whether its connection is closed, by the peer too, so that an answer would reach nobody. One that has only
@@ -78,7 +76,6 @@ class Request:
 
     __slots__ = (
         "_message",
-        "_outline",
         "_pool",
         "body_offset",
         "connection",
@@ -93,17 +90,20 @@ class Request:
         "link",
         "local_done_ns",
         "metric_names",
+        "parsed",
         "pooled",
         "received_ns",
         "responder",
         "response_dequeued_ns",
         "response_ready_ns",
+        "shown",
         "size",
         "spec",
         "throttle_time_ms",
     )
 
-    _outline: Callable[[], Any]
+    shown: Any
+    """For the request log, once the body is dropped."""
 
     def __init__(
         self,
@@ -144,6 +144,8 @@ class Request:
         """If it is set, `dispatch_again` leads here instead of to the server's handler."""
         self.held: Any = None
         """The broker keeps its notes on a request here from one dispatch to the next."""
+        self.parsed: Any = None
+        """Its handler keeps here what it need not do again in the next dispatch."""
         self.is_ahead = False
         """It has started while earlier requests of its connection were unanswered."""
 
@@ -154,11 +156,9 @@ class Request:
 
     @property
     def message(self) -> Any:
-        """The decoded request, decoded at the first call. Raises `ProtocolError`."""
+        """The decoded request, decoded at the first call. Raises `ProtocolError`, also once the body is dropped."""
         message = self._message
         if message is None:
-            if self.frame is _DROPPED:
-                return self._outline()
             # Bytes after the message are ignored, as Kafka does: librdkafka sends some after its Metadata request.
             message, _ = self.spec.request.decode_from(self.frame, self.body_offset, self.header.api_version)
             self._message = message
@@ -176,9 +176,10 @@ class Request:
             self.pooled = 0
             pool.release(pooled)
 
-    def drop_body(self, outline: Callable[[], Any]) -> None:
-        """Free the bytes of a request that has taken effect. From now on, `message` is what `outline` returns."""
-        self._outline, self.frame, self._message = outline, _DROPPED, None
+    def drop_body(self, parsed: Any, shown: Any) -> None:
+        """Free the bytes of a request that has taken effect, and keep only these."""
+        self.parsed, self.shown = parsed, shown  # first, since another thread turns to them when it finds no frame
+        self.frame, self._message = b"", None
 
     def converted(self, conversion: Conversion | None) -> None:
         """Add what was done to the records of one partition."""
@@ -198,63 +199,59 @@ class Request:
 
         The response is encoded on the calling thread. One that cannot be encoded closes the connection.
         """
-        responder = self.responder
-        self.response_ready_ns = responder.now_ns()
         if response is None:
-            responder.respond(self, NO_OP, None)
+            self.responder.send([self], [[]], self.error_codes)
             return
-        self.error_codes = self.spec.error_codes(response)
-        header = self.header
+        error_codes, header = self.spec.error_codes(response), self.header
         if header.api_key == _API_VERSIONS and (
-            not self.spec.serves(header.api_version) or ErrorCode.UNSUPPORTED_VERSION in self.error_codes
+            not self.spec.serves(header.api_version) or ErrorCode.UNSUPPORTED_VERSION in error_codes
         ):
             # A version that we do not serve is answered in the first one.
             header = RequestHeader(header.api_key, 0, header.correlation_id)
+        self._send(encode_response_parts, header, response, error_codes)
+
+    def respond_with_row(self, row: tuple[Any, ...], error_codes: tuple[int, ...]) -> None:
+        """Like `respond`, for the flat row of a response. The metrics count the `error_codes`."""
+        self._send(self.spec.response.frame_rows[self.header.api_version], self.header.correlation_id, row, error_codes)
+
+    def _send(self, encode: Callable[[Any, Any], list[Any]], header: Any, response: Any, codes: Sequence[int]) -> None:
         try:
-            parts = encode_response_parts(header, response)
+            frame = encode(header, response)
         except Exception:
             logger.exception("cannot encode the response to %r; closing %s", self.header, self.connection.id)
             release_message(response)
-            responder.respond(self, CLOSE_CONNECTION, None)
-            return
-        responder.respond(self, SEND, parts)
+            frame = None
+        self.responder.send([self], [frame], codes)
 
     def close_connection(self, unsent: Any | None = None) -> None:
         """End the connection instead of answering; the errors in `unsent`, the answer that is not sent, count."""
-        if unsent is not None:
-            self.error_codes = self.spec.error_codes(unsent)
-        self.response_ready_ns = self.responder.now_ns()
-        self.responder.respond(self, CLOSE_CONNECTION, None)
+        self.responder.send([self], [None], self.error_codes if unsent is None else self.spec.error_codes(unsent))
 
     def close_later(self, delay_ms: int) -> None:
         """Serve what arrives within this time, and then close the connection. This must precede the response."""
         self.connection.is_closing = True
-        self.responder.respond(self, CLOSE_LATER, delay_ms)
+        self.responder.close_later(self, delay_ms)
 
     def read_on(self, depth: int, release: Callable[[], None]) -> None:
         """It has taken effect, so the next request of its API may start once fewer than `depth` are unanswered.
 
         `release` is called once, when its response has left the connection's queue or is dropped.
         """
-        self.responder.respond(self, READ_ON, (depth, release))
+        self.responder.read_on(self, depth, release)
 
     def start_throttle(self, throttle_time_ms: int) -> None:
         """Stop reading from the connection for this time, counted from now; the response itself is not delayed."""
         self.throttle_time_ms = throttle_time_ms
-        self.responder.respond(self, START_THROTTLING, throttle_time_ms)
-
-    def resume_on_loop(self, work: Callable[[], None]) -> None:
-        """Continue with the request on its processor's thread, unless that has stopped. `work` must not block."""
-        self.responder.respond(self, RESUME, work)
+        self.responder.start_throttle(self, throttle_time_ms)
 
     def continue_in_turn(self, work: Callable[[], None]) -> None:
         """For a group handler: do `work` before the turn ends, on another thread if a disk stops this one."""
-        self.responder.respond(self, STEP, work)
+        self.responder.continue_in_turn(self, work)
 
     def dispatch_again(self) -> None:
-        """Have the request served as if it had just been read and had no group."""
+        """Have the request served again: in the next group of its API, unless it has a `handler`."""
         self.local_done_ns = 0
-        self.responder.respond(self, AGAIN, None)
+        self.responder.dispatch_again(self)
 
     def __repr__(self) -> str:
         return f"Request({self.header!r}, {self.size} bytes, {self.connection.id})"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import re
 import signal
@@ -14,24 +15,27 @@ import click
 
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.records.consuming.epoch_members import ConsumerMember
-from odradek.cli.records.consuming.formats import Fields, literal, parse_format
+from odradek.cli.records.consuming.formats import Fields, Format, json_format, literal, parse_format
 from odradek.cli.records.consuming.member import GroupMember
 from odradek.cli.records.consuming.printer import Printer
 from odradek.cli.records.consuming.ranges import Range
+from odradek.cli.records.consuming.receipts import Receipts
 from odradek.cli.records.consuming.session import Session
 from odradek.cli.records.consuming.share_session import ShareSession
 from odradek.cli.records.consuming.subscription import Subscription
 from odradek.cli.records.schema_options import decoders, decoding_options
-from odradek.cli.records.undecodable import Lenient, lenient
 from odradek.cli.terminal.option_types import Milliseconds, Offset
-from odradek.cli.terminal.output import is_for_people, item_format, note, prefer, warn
+from odradek.cli.terminal.output import is_for_people, item_text, note, own_form, prefer, warn
 from odradek.cli.terminal.signals import Interrupts
 from odradek.client.errors import CommandError
 from odradek.client.offsets import EARLIEST, LATEST
 from odradek.client.times import timestamp_ms
+from odradek.network.inputs.json_text import as_written
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
 
+_AFTER_SIGNAL_MS = 1_000
+"""How long the command still waits for the reader of its output."""
 _STARTS = ("from_beginning", "offset", "last", "since")
 _EXCLUSIVE = (
     *combinations(_STARTS, 2),
@@ -104,7 +108,7 @@ def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> N
     if number is not None and number != signal.SIGINT:
         sys.exit(128 + number)
     maximum, has_end = options["maximum"], options["exit_at_end"] or options["until"] is not None
-    if maximum is not None and printer.count < maximum and not has_end and not printer.is_closed:
+    if maximum is not None and printer.count < maximum and not has_end and not printer.pipe.is_closed():
         raise CommandError(f"received only {printer.count} of {counted(maximum, 'record')}")
 
 
@@ -115,21 +119,24 @@ def print_records(
     clock = SystemClock()
     wanted = _range(options, clock.wall_ms())
     subscription = Subscription(topics, options["partition"], is_regex=options["regex"])
-    interrupts = Interrupts()
+    interrupts, receipts = Interrupts(), Receipts(printer.pipe, clock)
     with interrupts.caught(), cluster(bootstrap_server) as client:
         group, protocol, timeout_ms = options["group"], options["group_protocol"], options["timeout_ms"]
         session: Session | ShareSession
         if protocol == "share":
-            session = ShareSession(client, clock, subscription, warn, group, printer.room, timeout_ms)
+            session = ShareSession(client, clock, subscription, receipts, interrupts, group, printer.room, timeout_ms)
         else:
             kind = ConsumerMember if protocol == "consumer" else GroupMember
             member = None if group is None else kind(client, clock, group)
-            session = Session(client, clock, subscription, wanted, warn, member, timeout_ms)
+            session = Session(client, clock, subscription, wanted, receipts, warn, member, timeout_ms)
         with contextlib.closing(session), contextlib.suppress(KeyboardInterrupt):
-            session.start()
-            if wanted == Range(LATEST, isolation_level=wanted.isolation_level) and sys.stderr.isatty():
-                note(_waiting(group, protocol))
-            _print(session, printer, interrupts)
+            with contextlib.suppress(KeyboardInterrupt):
+                session.start()
+                if wanted == Range(LATEST, isolation_level=wanted.isolation_level) and sys.stderr.isatty():
+                    note(_waiting(group, protocol))
+                _print(session, printer, receipts, interrupts)
+            if group is not None and not receipts.settle(_AFTER_SIGNAL_MS):
+                warn(f"the last records are still in the pipe, so group {group} will deliver them again")
     if printer.failure is not None:
         raise printer.failure
     return interrupts.number
@@ -143,12 +150,15 @@ def _waiting(group: str | None, protocol: str | None) -> str:
     return "Waiting at the end for new records; add --from-beginning for the earlier ones, or end with Ctrl-C."
 
 
-def _print(session: Session | ShareSession, printer: Printer, interrupts: Interrupts) -> None:
+def _print(session: Session | ShareSession, printer: Printer, receipts: Receipts, interrupts: Interrupts) -> None:
     for fetched in session.fetch(printer.wants_more):
         with interrupts.deferred():  # so that exactly the printed records are committed
-            session.delivered(fetched.partition, printer.print(fetched))
-        if interrupts.number is not None or not printer.wants_more():
+            receipts.add(fetched.partition, fetched.first, printer.print(fetched))
+        if interrupts.number is not None:
             return
+        if not printer.wants_more():
+            break
+    session.drain()
 
 
 def check_options(options: dict[str, Any]) -> None:
@@ -201,17 +211,19 @@ def _printer(options: dict[str, Any], *, has_one_topic: bool) -> Printer:
         offset = ("%p:%o\t" if has_one_topic else "%t-%p:%o\t") if options["print_offset"] else ""
         key = "%k" + literal(options["key_separator"]) if options["print_key"] else ""
         text = f"{offset}{key}%s\\n"
-    form = _form(text, fields)
-    if options["on_decode_error"] in ("skip", "raw"):
-        raw = _form(text, undecoded, undecoded=True) if options["on_decode_error"] == "raw" else None
-        form = lenient(form, raw, warn)
-    is_plain = text == "%s\\n" and fields == Fields(fields.null_marker)
-    return Printer(out, form, maximum, fields.null_marker if is_plain else None)
+    raw: Format | None = None
+    if options["on_decode_error"] == "raw":
+        raw = json_format(undecoded, b', "undecoded": true') if text is None else parse_format(text, undecoded)
+    return Printer(
+        out,
+        json_format(fields) if text is None else parse_format(text, fields),
+        maximum,
+        is_lenient=options["on_decode_error"] in ("skip", "raw"),
+        raw=raw,
+        finish=_as_yaml if text is None and own_form() == "yaml" else bytes,
+    )
 
 
-def _form(text: str | None, fields: Fields, **marks: object) -> Lenient:
-    """Without a format string, each record is an object, with `marks` as further fields."""
-    if text is not None:
-        return parse_format(text, fields)
-    written = item_format(is_decoded=bool(fields.decode_key or fields.decode_value))
-    return lambda *record: written(fields.facts(*record) | marks).encode(errors="backslashreplace")
+def _as_yaml(lines: bytes) -> bytes:
+    documents = (item_text(json.loads(each, parse_float=as_written)) for each in lines.splitlines())
+    return "".join(documents).encode(errors="backslashreplace")

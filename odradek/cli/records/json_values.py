@@ -68,26 +68,34 @@ class JsonValues:
 
     def _values(self) -> Iterator[bytes]:
         text = self._text
-        while (start := self._advance(_after(_BLANK, text, self._at))) < len(text):
+        start = self._advance(_after(_BLANK, text, self._at))
+        while start < len(text):
             if self._elements is None and self._splits_arrays and text[start] == "[":
-                self._elements, self._at = 0, start + 1
-                continue
-            if self._elements == 0 and text[start] == "]":
-                self._elements, self._at = None, start + 1
-                continue
-            end = _SCANNER.raw_decode(text, start)[1]
-            if self._elements is None:
-                after = _after(_BLANK_IN_LINE, text, end)
-                if not text.startswith(("\n", "{") if text[start] == "{" else "\n", after):
-                    raise json.JSONDecodeError("Extra data", text, after)
-                self._splits_arrays = False
+                self._elements, after = 0, start + 1
+            elif self._elements == 0 and text[start] == "]":
+                self._elements, after = None, start + 1
             else:
-                after = _after(_BLANK, text, end) + 1
-                if not text.startswith((",", "]"), after - 1):
-                    raise json.JSONDecodeError("Expecting ',' delimiter", text, after - 1)
-                self._elements = self._elements + 1 if text[after - 1] == "," else None
-            yield b"".join(map(bytes.strip, text[start:end].encode(errors="surrogateescape").split(b"\n")))
-            self._advance(after)
+                end = _SCANNER.raw_decode(text, start)[1]
+                after = self._after_value(start, end)
+                value = text[start:end].encode("utf-8", "surrogateescape")
+                yield b"".join(map(bytes.strip, value.split(b"\n"))) if b"\n" in value else value
+            start = self._advance(_after(_BLANK, text, after))
+
+    def _after_value(self, start: int, end: int) -> int:
+        """Checks what follows a value, and passes its comma or bracket."""
+        text = self._text
+        if self._elements is not None:
+            after = _after(_BLANK, text, end)
+            if not text.startswith((",", "]"), after):
+                raise json.JSONDecodeError("Expecting ',' delimiter", text, after)
+            self._elements = self._elements + 1 if text[after] == "," else None
+            return after + 1
+        if text[end : end + 1] != "\n":
+            end = _after(_BLANK_IN_LINE, text, end)
+            if not text.startswith(("\n", "{") if text[start] == "{" else "\n", end):
+                raise json.JSONDecodeError("Extra data", text, end)
+        self._splits_arrays = False
+        return end
 
     def _advance(self, position: int) -> int:
         self.line += self._text.count("\n", self._at, position)

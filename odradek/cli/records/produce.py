@@ -18,18 +18,8 @@ from click.core import ParameterSource
 
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.records.json_values import JsonValues, check_json_lines
-from odradek.cli.records.produce_input import (
-    BadLine,
-    Encode,
-    Headers,
-    LineReader,
-    LongLine,
-    Parsed,
-    TextFormat,
-    checked_partition,
-    encoded,
-    parse_json,
-)
+from odradek.cli.records.lines import Intake, TextFormat
+from odradek.cli.records.produce_input import BadLine, Encode, LineReader, LongLine, encoded, parse_json
 from odradek.cli.records.schema_options import Encoder, encoders, encoding_options, has_schema
 from odradek.cli.records.sender import Sender
 from odradek.cli.terminal.option_types import Milliseconds
@@ -154,9 +144,8 @@ def command(
     is_json = input_format == "json"
     parse = partial(parse_json, encode_key=encode_key, encode_value=encode_value) if is_json else text_format.parse
     layout = _json_layout(input_format, encode_value if key_separator is None else None)
-    is_plain = layout is None and text_format == TextFormat() and key is None and not headers
-    is_placed = partition is None and not ignore_partition
-    feed = _Feed(None if is_plain else parse, _key(key, encode_key), own_headers, stamp, linger_ms, is_placed, layout)
+    intake = Intake(parse, _key(key, encode_key), own_headers, partition is None and not ignore_partition)
+    feed = _Feed(intake, stamp, linger_ms, layout)
     sender = None
     try:
         with cluster(bootstrap_server) as client:
@@ -219,33 +208,18 @@ def _header(text: str) -> tuple[str, bytes]:
 
 
 class _Feed:
-    """Passes the input to a sender. Lines are numbered through all files. Without `parse`, each is a value."""
+    """Passes the input to a sender. Lines are numbered through all files."""
 
-    def __init__(
-        self,
-        parse: Callable[[bytes], Parsed | None] | None,
-        key: bytes | None,
-        headers: Headers,
-        timestamp: int | None,
-        linger_ms: int,
-        is_placed: bool = False,
-        layout: _JsonLayout | None = None,
-    ) -> None:
-        self._parse = parse
+    def __init__(self, intake: Intake, timestamp: int | None, linger_ms: int, layout: _JsonLayout | None) -> None:
+        self._intake = intake
         self._layout = layout
         self._values: JsonValues | None = None
         """Of the current file, once its lines are not its records."""
         self._before = 0
         """The number of the line before the current file's first."""
-        self._has_records = False
-        """Whether a line of the current file was a record."""
-        self._is_placed = is_placed
-        """Whether a line chooses its partition."""
-        self._defaults = key, headers, timestamp
+        self._timestamp = timestamp
         self._linger_ms = linger_ms
         self._clock = SystemClock()
-        self._number = 0
-        """Of the last line that was passed on or skipped."""
         self._files: list[tuple[int, Path]] = []
         """Each with the number of the line before its first."""
         self._interrupts = Interrupts()
@@ -257,15 +231,15 @@ class _Feed:
     def run(self, sender: Sender, files: tuple[Path, ...], timestamps: _TimestampCheck | None = None) -> None:
         """Send all of the input. Raises CommandError after sending what came before a bad line or a signal."""
         self._timestamps = timestamps
-        if self._defaults[2] is not None:
-            self._check_timestamp(self._defaults[2], self._clock.wall_ms(), None)
+        if self._timestamp is not None:
+            self._check_timestamp(self._clock.wall_ms(), self._timestamp, None)
         with self._interrupts.caught(), self._interrupts.deferred():
             try:
                 try:
                     self._read_all(sender, files)
                 except BadLine as error:
                     sender.flush()
-                    raise CommandError(f"{self._place(self._number + 1)} {error}") from None
+                    raise CommandError(f"{self._place(self._intake.number + 1)} {error}") from None
                 sender.flush()
             except KeyboardInterrupt:
                 self._interrupts.number = self._interrupts.number or signal.SIGINT
@@ -274,7 +248,7 @@ class _Feed:
 
     def stopped(self, error: CommandError, topic: str, sender: Sender, *, is_acknowledged: bool) -> CommandError:
         """The error, with what was stored before it."""
-        number = sender.first_unsent or self._number + 1
+        number = sender.first_unsent or self._intake.number + 1
         text = (
             f"{error}; {counted(sender.sent, 'record')} {'was' if sender.sent == 1 else 'were'} "
             f"{'stored' if is_acknowledged else 'sent'}"
@@ -286,11 +260,13 @@ class _Feed:
             say("", topic=topic, records=sender.sent, uncertain=sender.uncertain, stopped_at=self._place(number))
         return CommandError(text, error.exit_code)
 
-    def _check_timestamp(self, timestamp: int, now_ms: int, number: int | None) -> None:
+    def _check_timestamp(self, now_ms: int, timestamp: int, number: int | None) -> bool:
+        """Returns whether later ones are to be checked too."""
         if self._timestamps is not None and (doubt := self._timestamps.doubt(timestamp, now_ms)):
             self._timestamps = None
             source = "--timestamp" if number is None else f"{self._place(number)}: the timestamp"
             warn(f"{source} {timestamp} {doubt}")
+        return self._timestamps is not None
 
     def _place(self, number: int) -> str:
         for before, path in reversed(self._files):
@@ -304,7 +280,7 @@ class _Feed:
         for path in files:
             if self._interrupts.number is not None:
                 return
-            self._files.append((self._number, path))
+            self._files.append((self._intake.number, path))
             with contextlib.ExitStack() as stack:
                 try:
                     reader = LineReader(stack.enter_context(path.open("rb")), is_text=self._layout is not None)
@@ -314,7 +290,7 @@ class _Feed:
                 self._read(sender, reader, stack.enter_context(_progress(path, size)))
 
     def _read(self, sender: Sender, reader: LineReader, show: Callable[[int], None]) -> None:
-        due_ms, self._before, self._values, self._has_records = None, self._number, None, False
+        due_ms, self._before, self._values, self._intake.has_records = None, self._intake.number, None, False
         if self._layout is not None and not self._layout.tries_lines:
             self._values = self._values_from_here(self._layout)
         while not reader.is_finished and self._interrupts.number is None:
@@ -326,7 +302,8 @@ class _Feed:
                 data = _next(sender, reader.read_bytes, wait_s)
                 self._add_values(sender, self._values, data, is_last=reader.is_finished)
             show(reader.bytes_read)
-            if sender.first_unsent is not None and reader.is_live and due_ms is None:
+            sender.attend()
+            if reader.is_live and due_ms is None and sender.first_unsent is not None:
                 due_ms = self._clock.monotonic_ms() + self._linger_ms
             if due_ms is not None and due_ms <= self._clock.monotonic_ms():
                 sender.flush()
@@ -334,7 +311,7 @@ class _Feed:
 
     def _add_lines(self, sender: Sender, reader: LineReader, wait_s: float) -> None:
         """Where JSON is expected, the first line that is no record is read again as the beginning of JSON values."""
-        first, found = self._number + 1, []
+        first, found = self._intake.number + 1, []
         try:
             found = _next(sender, reader.read, wait_s)
             if reader.has_bare_returns and not self._has_warned_of_returns and self._layout is None:
@@ -343,47 +320,29 @@ class _Feed:
                     f"{self._place(self._before + 1)} contains CR characters, which do not end a record; "
                     "if they are line ends, convert them with: tr '\\r' '\\n'"
                 )
-            if self._parse is None:
-                sender.add_values(found, self._timestamp(), first)
-                self._number += len(found)
-            else:
-                self._add(sender, self._parse, enumerate(found, first))
+            self._add(sender, enumerate(found, first))
         except BadLine as error:
             if self._layout is None or not (found or isinstance(error, LongLine)):
                 raise
             self._values = self._values_from_here(self._layout)
-            data = b"\n".join([*found[self._number + 1 - first :], reader.unread()])
+            data = b"\n".join([*found[self._intake.number + 1 - first :], reader.unread()])
             self._add_values(sender, self._values, data, is_last=reader.is_finished)
 
     def _values_from_here(self, layout: _JsonLayout) -> JsonValues:
-        splits_arrays = layout.splits_arrays and not self._has_records
-        return JsonValues(self._number + 1 - self._before, layout.invalid, splits_arrays=splits_arrays)
+        splits_arrays = layout.splits_arrays and not self._intake.has_records
+        return JsonValues(self._intake.number + 1 - self._before, layout.invalid, splits_arrays=splits_arrays)
 
     def _add_values(self, sender: Sender, values: JsonValues, data: bytes, *, is_last: bool) -> None:
         texts = ((self._before + values.line, text) for text in values.cut(data, is_last=is_last))
         try:
-            self._add(sender, self._parse or TextFormat().parse, texts)
+            self._add(sender, texts)
         finally:
-            self._number = self._before + values.line - 1
+            self._intake.number = self._before + values.line - 1
 
-    def _timestamp(self) -> int:
-        return self._clock.wall_ms() if self._defaults[2] is None else self._defaults[2]
-
-    def _add(self, sender: Sender, parse: Callable[[bytes], Parsed | None], texts: Iterable[tuple[int, bytes]]) -> None:
-        add, wall_ms, now = sender.add, self._clock.wall_ms(), self._timestamp()
-        default_key, more_headers, _ = self._defaults
-        for number, text in texts:
-            record = parse(text)
-            if record is not None:
-                key, value, headers, timestamp, field = record
-                is_placed = self._is_placed and field is not None
-                partition = checked_partition(field, sender.partition_count) if is_placed else None
-                if timestamp is not None:
-                    self._check_timestamp(timestamp, wall_ms, number)
-                key = default_key if key is None else key
-                add(key, value, headers + more_headers, now if timestamp is None else timestamp, number, partition)
-                self._has_records = True
-            self._number = number
+    def _add(self, sender: Sender, texts: Iterable[tuple[int, bytes]]) -> None:
+        now = self._clock.wall_ms()
+        check = partial(self._check_timestamp, now)
+        self._intake.add(sender.batcher, texts, now if self._timestamp is None else self._timestamp, check)
 
 
 def _next(sender: Sender, read: Callable[[float], _T], wait_s: float) -> _T:

@@ -9,7 +9,7 @@ import os
 import re
 import stat
 from collections.abc import Callable
-from typing import Any, BinaryIO, NamedTuple, TypeGuard
+from typing import Any, BinaryIO, TypeGuard
 
 from odradek.client.errors import CommandError
 from odradek.network.inputs.json_text import parse_number
@@ -25,6 +25,7 @@ _KCAT_FIELDS = frozenset({
     "topic", "partition", "offset", "tstype", "ts", "broker", "headers", "key", "payload", "key_schema_id",
     "value_schema_id",
 })  # fmt: skip
+_LONGEST_MARKS = (codecs.BOM_UTF8, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)
 _BARE_RETURN = re.compile(rb"\r[^\r]")
 
 Headers = tuple[tuple[str, bytes | None], ...]
@@ -50,8 +51,11 @@ class LineReader:
 
     def __init__(self, source: BinaryIO, *, is_text: bool = False) -> None:
         self._source: Any = source
-        self._head = b"" if is_text else None
+        self._is_text = is_text
+        self._head: bytes | None = b""
         """The first bytes, until they show whether there is a mark."""
+        self._mark: tuple[bytes, str | None] = b"", None
+        """The mark that the first line still has, and its encoding."""
         self._decoder: codecs.IncrementalDecoder | None = None
         self._partial = bytearray()
         self._is_first = True
@@ -85,7 +89,7 @@ class LineReader:
             return []
         if self._is_first:
             self._is_first = False
-            lines[0] = _without_mark(lines[0])
+            lines[0] = _without_mark(lines[0], *self._mark)
         has_returns = b"\r" in data or lines[0].endswith(b"\r")
         return [line.removesuffix(b"\r") for line in lines] if has_returns else lines
 
@@ -98,11 +102,13 @@ class LineReader:
         self.is_finished = not data
         if self._head is not None:
             data = self._head = self._head + data
-            if 0 < len(data) < len(codecs.BOM_UTF32) and data[0] in b"\0\xfe\xff" and not self.is_finished:
+            if not self.is_finished and any(each.startswith(data) and each != data for each in _LONGEST_MARKS):
                 return b""
-            self._head = None
-            if (encoding := marked_encoding(data)[1]) not in (None, "UTF-8"):
-                self._decoder = codecs.getincrementaldecoder(str(encoding))()
+            self._head, (mark, encoding) = None, marked_encoding(data)
+            if self._is_text and encoding not in (None, "UTF-8"):
+                self._decoder, data = codecs.getincrementaldecoder(str(encoding))(), data[len(mark) :]
+            else:
+                self._mark = mark, encoding
         try:
             return data if self._decoder is None else self._decoder.decode(data, self.is_finished).encode()
         except UnicodeDecodeError as error:
@@ -114,9 +120,8 @@ class LineReader:
         return rest
 
 
-def _without_mark(line: bytes) -> bytes:
+def _without_mark(line: bytes, mark: bytes, encoding: str | None) -> bytes:
     """The first line without a UTF-8 byte order mark. Binary input that begins like a mark is left alone."""
-    mark, encoding = marked_encoding(line)
     if encoding is None:
         return line
     try:
@@ -130,28 +135,6 @@ def _without_mark(line: bytes) -> bytes:
             f"the input is {encoding} text; convert it to UTF-8, or add --input json-values if it is JSON", exit_code=2
         )
     return line
-
-
-class TextFormat(NamedTuple):
-    """A line is a value, or a key, the separator and a value."""
-
-    separator: bytes | None = None
-    null_marker: bytes | None = None
-    encode_key: Encode | None = None
-    encode_value: Encode | None = None
-
-    def parse(self, line: bytes) -> Parsed | None:
-        """None for a line that is skipped. Raises `BadLine`."""
-        separator, null_marker, encode_key, encode_value = self
-        if not line.strip() and (encode_value is not None if separator is None else separator not in line):
-            return None
-        key, value = None, line
-        if separator is not None:
-            text, found, value = line.partition(separator)
-            if not found:
-                raise BadLine(f"has no key separator {os.fsdecode(separator)!r}")
-            key = None if text == null_marker else encoded(text, encode_key, "key")
-        return key, None if value == null_marker else encoded(value, encode_value, "value"), (), None, None
 
 
 def encoded(text: bytes, encode: Encode | None, name: str) -> bytes:
@@ -169,49 +152,51 @@ def encoded(text: bytes, encode: Encode | None, name: str) -> bytes:
 
 def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Encode | None = None) -> Parsed | None:
     """A line as ``odradek consume --json`` or ``kcat -J`` writes it. None for a blank line. Raises `BadLine`."""
-    if not line.strip():
-        return None
     try:
-        record = load_json(line, parse_number if encode_key or encode_value else None)
+        text, fault = line.decode(), None
+    except UnicodeDecodeError as error:  # the strings of kcat hold a record's bytes even if they are not UTF-8
+        text, fault = line.decode(errors="surrogateescape"), error
+    text = text.removeprefix("\ufeff")
+    try:
+        record = load_json(text, parse_number if encode_key or encode_value else None)
     except LimitError as error:
         raise BadLine(f"cannot be read: {error}") from None
     except ValueError as error:
-        if isinstance(error, UnicodeDecodeError) and (parsed := _of_kcat(line, encode_key, encode_value)):
-            return parsed
-        raise BadLine(f"is not valid JSON: {error}") from None
-    if not isinstance(record, dict) or "value" not in record:
-        if parsed := _of_kcat(line, encode_key, encode_value):
-            return parsed
+        if not line.strip():
+            return None
+        raise BadLine(f"is not valid JSON: {fault or error}") from None
+    if fault or not isinstance(record, dict) or "value" not in record:
+        if isinstance(record, dict) and "payload" in record and not record.keys().isdisjoint(("offset", "topic", "ts")):
+            return _of_kcat(text, record, encode_key, encode_value)
+        if fault:
+            raise BadLine(f"is not valid JSON: {fault}")
         raise BadLine('is not an object with a "value"; use --input json-values to store each JSON value as it is')
-    if unknown := sorted(record.keys() - _JSON_FIELDS):
+    if not _JSON_FIELDS.issuperset(record):
         raise BadLine(
-            f"has the unknown field {unknown[0][:100]!r}; the fields are key, value, headers, timestamp and partition"
+            f"has the unknown field {min(record.keys() - _JSON_FIELDS)[:100]!r}; the fields are key, value, headers, "
+            "timestamp and partition"
         )
     if not isinstance(is_undecoded := record.get("undecoded", False), bool):
         raise BadLine('has an "undecoded" that is not true or false')
     if is_undecoded:
         encode_key = encode_value = None
-    timestamp, headers = record.get("timestamp"), record.get("headers") or []
-    if timestamp is not None:
-        _timestamp(timestamp)
-    if not isinstance(headers, list) or not all(_is_header(header) for header in headers):
+    timestamp = _timestamp(record.get("timestamp"))
+    headers = _headers(listed) if (listed := record.get("headers")) else ()
+    key, value = _part(text, record, "key", encode_key), _part(text, record, "value", encode_value)
+    return key, value, headers, timestamp, record.get("partition")
+
+
+def _headers(listed: object) -> Headers:
+    if not isinstance(listed, list) or not all(map(_is_header, listed)):
         raise BadLine('has headers that are not a list of {"key": TEXT, "value": ...}')
-    pairs = tuple((header["key"], _data(header.get("value"), "header value")) for header in headers)
+    pairs = tuple([(header["key"], _data(header.get("value"), "header value")) for header in listed])
     for name, _ in pairs:
         _data(name, "header key")
-    key, value = _part(line, record, "key", encode_key), _part(line, record, "value", encode_value)
-    return key, value, pairs, timestamp, record.get("partition")
+    return pairs
 
 
-def _of_kcat(line: bytes, encode_key: Encode | None, encode_value: Encode | None) -> Parsed | None:
-    """None unless the line is from ``kcat -J``, whose strings hold a record's bytes even if they are not UTF-8."""
-    text = line.decode("utf-8-sig", "surrogateescape")
-    try:
-        record = load_json(text, parse_number)
-    except ValueError:
-        return None
-    if not isinstance(record, dict) or "payload" not in record or record.keys().isdisjoint(("offset", "topic", "ts")):
-        return None
+def _of_kcat(text: str, record: dict[str, Any], encode_key: Encode | None, encode_value: Encode | None) -> Parsed:
+    """A line from ``kcat -J`` and its object."""
     if unknown := sorted(record.keys() - _KCAT_FIELDS):
         raise BadLine(f"has the field {unknown[0][:100]!r}, which a complete record of `kcat -J` does not have")
 
@@ -225,7 +210,7 @@ def _of_kcat(line: bytes, encode_key: Encode | None, encode_value: Encode | None
         field = record.get(name)
         if encode is not None and isinstance(field, str) and field.startswith("{"):  # a record that holds JSON
             return encoded(raw(field, name) or b"", encode, name)
-        return raw(field, name) if encode is None and isinstance(field, str) else _part(line, record, name, encode)
+        return raw(field, name) if encode is None and isinstance(field, str) else _part(text, record, name, encode)
 
     flat = record.get("headers") or []
     if not isinstance(flat, list) or len(flat) % 2 or not all(isinstance(name, str) for name in flat[::2]):
@@ -255,13 +240,13 @@ def checked_partition(field: object, count: int) -> int:
     return field
 
 
-def _part(line: bytes, record: dict[str, Any], name: str, encode: Encode | None) -> bytes | None:
+def _part(text: str, record: dict[str, Any], name: str, encode: Encode | None) -> bytes | None:
     """Without a schema, a number, boolean, array or object is stored as it is written, so no digit changes."""
     field = record.get(name)
     if encode is not None or field is None or isinstance(field, str) or _is_binary(field):
         return _data(field, name, encode)
     try:
-        return _member_texts(line.decode("utf-8-sig"))[name].encode()
+        return _member_texts(text)[name].encode()
     except ValueError as error:
         raise BadLine(f"is not valid JSON: {error}") from None
 

@@ -2,198 +2,136 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
-from bisect import bisect_right
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from functools import partial
-from itertools import accumulate, groupby, repeat
-from operator import itemgetter
 
 import click
 
-from odradek.cli.records.produce_input import Headers
+from odradek.cli.records.lines import Batcher
 from odradek.client.admin.topics import partition_count
 from odradek.client.errors import CommandError
-from odradek.client.java_hash import partition_of_key
 from odradek.client.outgoing import Batch, packed
 from odradek.client.producer import Producer, ProducerSettings
-from odradek.log.records.batch import HEADER_SIZE
-from odradek.log.records.record import encode_record
-from odradek.log.records.varint import encode_varint, encode_varlong
+from odradek.log.records.batch import HEADER_SIZE, RecordBatch
+from odradek.log.records.record import record_bytes
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.chance import SystemChance
-from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
 
 MAX_BATCH_BYTES = 512 * 1024
-MAX_BUFFERED_BYTES = 8 * 1024 * 1024
-"""In all partitions together."""
 CREATION_TIMEOUT_MS = 10_000
 
-_RECORD_OVERHEAD = 16  # length, attributes and deltas, unless the timestamps lie years apart
 _SMALL_RECORD_BYTES = 1000  # taken to fit any topic
+_UNATTENDED_MS = 1_000
 
-Pending = tuple[int, int, bytes]
-"""A record's number in the input, its timestamp, and its encoded key, value and headers."""
-_TIMESTAMP, _FIELDS = itemgetter(1), itemgetter(2)
+
+@dataclass(slots=True)
+class _Lines(Batch):
+    """A batch with the numbers of its records in the input, and their size before compression."""
+
+    numbers: list[int]
+    size: int
+    on_split: Callable[[_Lines, _Lines], None]
+
+    def split(self) -> tuple[Batch, Batch]:
+        first, second = Batch.split(self)
+        parts = self._part(first, self.numbers[: first.count]), self._part(second, self.numbers[first.count :])
+        self.on_split(*parts)
+        return parts
+
+    def _part(self, it: Batch, numbers: list[int]) -> _Lines:
+        size = len(record_bytes(RecordBatch(it.data)))
+        return _Lines(it.data, it.count, it.codec, it.base_timestamp, it.max_timestamp, numbers, size, self.on_split)
 
 
 class Sender:
-    """Batches by partition, one request at a time, so the order of a partition is kept.
+    """Sends what its `batcher` is given. The next batch fills while one is on its way, so the order is kept.
 
     `sent` records are acknowledged. If a call has raised, `uncertain` more may have been stored.
     """
 
     def __init__(self, client: ClusterClient, topic: str, partition: int | None, codec: int, acks: int) -> None:
-        self._topic = topic
         self._codec = codec
-        self._clock = SystemClock()
+        self._clock = client.clock
         count = partitions_of(client, topic)
         if partition is not None and partition >= count:
             raise CommandError(f"topic {topic} has no partition {partition}; it has {counted(count, 'partition')}")
-        self._fixed = partition
-        self.partition_count = count
-        self._sticky = SystemChance().randrange(count) if partition is None else partition
+        sticky = SystemChance().randrange(count) if partition is None else partition
+        self.batcher = Batcher(count, sticky, partition is not None, self._send, self.flush)
         # The topic's limit is learned from responses: reading its configs needs ZooKeeper and another ACL.
-        self._limit = MAX_BATCH_BYTES - HEADER_SIZE
-        self._known_to_fit = _SMALL_RECORD_BYTES
+        self.batcher.limit, self.batcher.known_to_fit = MAX_BATCH_BYTES - HEADER_SIZE, _SMALL_RECORD_BYTES
         self._producer = _producer(client, acks, self._stored)
-        self._pending: dict[int, list[Pending]] = {}
-        self._sizes = [0] * count
-        self._buffered = 0
-        self._offset_deltas: list[bytes] = []
-        """Encoded, for the largest batch so far."""
-        self.sent = self.uncertain = 0
+        self._target = topic, sticky
+        self._sending: list[_Lines] = []
+        """The unacknowledged batch for `_target`, or its parts."""
+        self._sent_ms = 0
+        self._dropped: int | None = None
+        """After a failure, for which the producer has dropped them: how many of those records may be stored."""
+        self.sent = 0
         self.last_sent = 0
         """The highest number of an acknowledged record."""
 
     @property
+    def uncertain(self) -> int:
+        return self._producer.uncertain if self._dropped is None else self._dropped
+
+    @property
     def first_unsent(self) -> int | None:
         """The lowest number of a record that was added and is not acknowledged."""
-        return min((records[0][0] for records in self._pending.values()), default=None)
-
-    def add(
-        self,
-        key: bytes | None,
-        value: bytes | None,
-        headers: Headers = (),
-        timestamp: int | None = None,
-        number: int = 0,
-        partition: int | None = None,
-    ) -> None:
-        """Buffer a record, after sending what has to make room for it. `number` is its place in the input."""
-        if headers or key is not None or value is None:
-            fields = _fields(key, value, headers)
-        else:
-            fields = b"\1%b%b\0" % (encode_varint(len(value)), value)
-        size = len(fields) + _RECORD_OVERHEAD
-        is_untried = size > self._known_to_fit
-        if is_untried or self._buffered > MAX_BUFFERED_BYTES:
-            self.flush()
-        is_sticky = partition is None and (key is None or self._fixed is not None)
-        if partition is None:
-            partition = self._sticky if is_sticky else partition_of_key(key or b"", self.partition_count)
-        if self._sizes[partition] + size > self._limit and partition in self._pending:
-            self._send(partition)
-            partition = self._sticky if is_sticky else partition
-        record = number, self._clock.wall_ms() if timestamp is None else timestamp, fields
-        self._pending.setdefault(partition, []).append(record)
-        self._sizes[partition] += size
-        self._buffered += size
-        if is_untried:  # alone, so that nothing after it is stored if it is refused
-            self._send(partition)
-
-    def add_values(self, values: list[bytes], timestamp: int, number: int) -> None:
-        """`add` for many values without keys and headers, numbered from `number` on. It fills batches in bulk."""
-        lengths = list(map(len, values))
-        heads = {length: b"\1" + encode_varint(length) for length in set(lengths)}  # a null key, the value's length
-        sizes = {length: len(head) + length + 1 + _RECORD_OVERHEAD for length, head in heads.items()}
-        if max(sizes.values(), default=0) > self._known_to_fit:
-            for index, value in enumerate(values):
-                self.add(None, value, (), timestamp, number + index)
-            return
-        fields = list(map(b"".join, zip(map(heads.__getitem__, lengths), values, repeat(b"\0"))))
-        ends = list(accumulate(map(sizes.__getitem__, lengths)))
-        index = 0
-        while index < len(values):
-            self.add(None, values[index], (), timestamp, number + index)  # sends the batch before if it is full
-            stop = bisect_right(ends, ends[index] + self._limit - self._sizes[self._sticky], index + 1)
-            numbers = range(number + index + 1, number + stop)
-            self._pending[self._sticky] += zip(numbers, repeat(timestamp), fields[index + 1 : stop])
-            self._sizes[self._sticky] += ends[stop - 1] - ends[index]
-            self._buffered += ends[stop - 1] - ends[index]
-            index = stop
+        numbers = [each.numbers[0] for each in self.batcher.pending.values()]
+        return min(numbers + [each.numbers[0] for each in self._sending], default=None)
 
     def flush(self) -> None:
-        """Send everything that is buffered, the oldest first."""
-        for partition in list(self._pending):
+        """Send everything that is buffered, the oldest first, and wait until it is acknowledged."""
+        for partition in list(self.batcher.pending):
             self._send(partition)
+        self._wait()
+
+    def attend(self) -> None:
+        """While the input is slow, the time for retries must not pass unused."""
+        if self._sending and self._clock.monotonic_ms() - self._sent_ms >= _UNATTENDED_MS:
+            self._wait()
 
     def _send(self, partition: int) -> None:
-        try:
-            self._producer.send((self._topic, partition), [self._batch(self._pending[partition])])
+        pending = self.batcher.pending[partition]
+        numbers, size, data = pending.numbers, pending.writer.size, packed(pending.writer.view(), self._codec)
+        times = pending.base_timestamp, pending.max_timestamp
+        self._wait()
+        self._target, self._sent_ms = (self._target[0], partition), self._clock.monotonic_ms()
+        self._sending = [_Lines(data, len(numbers), self._codec, *times, numbers, size, self._split)]
+        self.batcher.remove(partition)
+        with self._attempt():
+            self._producer.send(self._target, self._sending[:])
+
+    def _wait(self) -> None:
+        with self._attempt():
+            if self._dropped is not None:
+                self._dropped = None
+                self._producer.send(self._target, self._sending[:])
             self._producer.flush()
-        finally:
-            self.uncertain = self._producer.uncertain
-            self._producer.close()  # a sender is never closed, and builds a batch that failed again
-        del self._pending[partition]
-        self._buffered -= self._sizes[partition]
-        self._sizes[partition] = 0
-        if partition == self._sticky and self._fixed is None:
-            self._sticky = (partition + 1) % self.partition_count
+        self._producer.close()  # a sender is never closed
+
+    @contextlib.contextmanager
+    def _attempt(self) -> Iterator[None]:
+        try:
+            yield
+        except BaseException:
+            self._dropped = self._producer.uncertain
+            self._producer.close()
+            raise
 
     def _stored(self, partition: TopicPartition, batch: Batch, offset: int) -> None:
-        records = self._pending[partition.partition]
-        self._known_to_fit = max(self._known_to_fit, _size(records[: batch.count]) + _RECORD_OVERHEAD)
-        self.sent, self.last_sent = self.sent + batch.count, max(self.last_sent, records[batch.count - 1][0])
-        del records[: batch.count]
+        lines = self._sending.pop(0)
+        self.batcher.known_to_fit = max(self.batcher.known_to_fit, lines.size)
+        self.sent, self.last_sent = self.sent + lines.count, max(self.last_sent, lines.numbers[-1])
 
-    def _halves(self, records: list[Pending]) -> tuple[Batch, Batch]:
-        self._limit = min(self._limit, (_size(records) + len(records) * _RECORD_OVERHEAD) // 2)
-        return self._batch(records[: len(records) // 2]), self._batch(records[len(records) // 2 :])
-
-    def _batch(self, records: list[Pending]) -> Batch:
-        base, offset_deltas = records[0][1], self._offset_deltas
-        offset_deltas += map(encode_varint, range(len(offset_deltas), len(records)))
-        bodies: list[bytes] = []
-        for timestamp, run in groupby(records, _TIMESTAMP):
-            start = b"\0" + encode_varlong(timestamp - base)  # attributes and timestamp delta
-            fields = list(map(_FIELDS, run))
-            bodies += map(b"".join, zip(repeat(start), offset_deltas[len(bodies) : len(bodies) + len(fields)], fields))
-        data, latest = packed(_with_lengths(bodies), self._codec), max(map(_TIMESTAMP, records))
-        return _Lines(data, len(records), self._codec, base, latest, partial(self._halves, records))
-
-
-@dataclass(slots=True)
-class _Lines(Batch):
-    """A batch that is split without decoding it."""
-
-    halves: Callable[[], tuple[Batch, Batch]]
-
-    def split(self) -> tuple[Batch, Batch]:
-        return self.halves()
-
-
-def _size(records: list[Pending]) -> int:
-    return sum(map(len, map(_FIELDS, records)))
-
-
-def _with_lengths(bodies: list[bytes]) -> bytes:
-    """The records of a batch, each after its length."""
-    lengths = list(map(len, bodies))
-    prefixes = {length: encode_varint(length) for length in set(lengths)}
-    parts = bodies * 2
-    parts[::2], parts[1::2] = map(prefixes.__getitem__, lengths), bodies
-    return b"".join(parts)
-
-
-def _fields(key: bytes | None, value: bytes | None, headers: Headers) -> bytes:
-    """An encoded record without its length, attributes and deltas."""
-    record = encode_record(0, 0, key, value, headers)
-    return record[record.index(b"\0\0\0") + 3 :]  # no byte of the length is 0
+    def _split(self, first: _Lines, second: _Lines) -> None:
+        self.batcher.limit = min(self.batcher.limit, self._sending[0].size // 2)
+        self._sending[:1] = first, second
 
 
 def _producer(client: ClusterClient, acks: int, on_stored: Callable[[TopicPartition, Batch, int], None]) -> Producer:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import replace
 
 import click
@@ -10,15 +11,17 @@ import click
 from odradek.cli.remote.verification import clusters_in
 from odradek.cli.terminal.output import note, rows, warn
 from odradek.client.errors import CommandError
-from odradek.log.remote.intent import accept_settings, allow_displacing, changes_of, load_intent
+from odradek.log.remote.intent import Intent, accept_settings, allow_displacing, changes_of, load_intent
 from odradek.log.remote.manifest_format import load
 from odradek.log.remote.rebuilding import Rebuild, plan_rebuild
 from odradek.log.remote.store import layout
-from odradek.log.remote.store.interface import Store, is_name
+from odradek.log.remote.store.interface import Conflict, Store, is_name
 from odradek.log.remote.store.layout import INTENTS, Place, id_text
 from odradek.timer.chance import SystemChance
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
+
+_ATTEMPTS = 10
 
 
 def find_places(
@@ -95,11 +98,19 @@ def accept(store: Store, places: list[Place], force: bool) -> None:
     rows(["PARTITION", "SETTINGS"], [[place.partition, changes_of(it.intent)] for place, it in doubted.items()])
     _confirm("Delete records by these settings?", force)
     for place, shown in doubted.items():
-        recorded = load_intent(store, place)  # the leader may have uploaded meanwhile
-        if recorded.intent.doubted != shown.intent.doubted:
-            raise CommandError(f"the settings of {place} have changed meanwhile; run the command again")
-        accept_settings(store, place, recorded)
+        _accept_shown(store, place, shown.intent)
     note(f"Accepted the settings of {counted(len(doubted), 'partition')}.")
+
+
+def _accept_shown(store: Store, place: Place, shown: Intent) -> None:
+    """The leader goes on uploading, and writes the intent for each segment."""
+    for _ in range(_ATTEMPTS):
+        recorded = load_intent(store, place)
+        if recorded.intent.doubted != shown.doubted:
+            break
+        with suppress(Conflict):
+            return accept_settings(store, place, recorded)
+    raise CommandError(f"the settings of {place} have changed meanwhile; run the command again")
 
 
 def displace(store: Store, places: list[Place], force: bool) -> None:

@@ -17,7 +17,7 @@ from odradek.cli.remote.sources import GAPS_ADVICE, Gap, OpenTransaction, Source
 from odradek.client.errors import CommandError
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import LogError
-from odradek.log.records.batch import MAGIC_OFFSET, Buffer, RecordBatch, peek
+from odradek.log.records.batch import Buffer, RecordBatch
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.record import (
     ControlType,
@@ -26,20 +26,18 @@ from odradek.log.records.record import (
     iter_records,
     parse_end_txn_marker,
 )
-from odradek.log.records.stored_checks import verified
 from odradek.log.remote.batches import batches_in
 from odradek.log.remote.manifest import NO_ABORT, Segment
 from odradek.log.remote.reader import Reader
 from odradek.log.remote.segment_index import SegmentIndex
 from odradek.log.remote.store.interface import Damaged, NotFound
 from odradek.log.remote.store.layout import part_file
-from odradek.log.segments.file_records import parse_batch
+from odradek.log.segments.batch_scan import BatchScan
 from odradek.log.segments.txn_index import AbortedTxn
 
 _Piece = Buffer | range
 """Whole batches, or offsets whose records are lost."""
 _NOBODY = OpenTransaction(-1, MAX_INT64, 0)
-_OFFSET_BYTES, _LENGTH_END = 8, 12
 
 
 @dataclass
@@ -280,38 +278,18 @@ def intact_runs(data: bytes, offsets: range) -> Iterator[_Run]:
 
 
 def _runs(data: bytes, offsets: range) -> Iterator[_Run]:
-    run, position = None, 0
-    while position < len(data):
-        batch = _batch_at(data, position)
-        if run is not None and batch is not None and batch.offsets.start == run.offsets.stop:
-            run = _Run(range(run.offsets.start, batch.offsets.stop), run.position, batch.end_position, run.batches + 1)
-        else:
-            if run is not None:
-                yield run
-            run = batch
-        position = _after_damage(data, position, offsets) if batch is None else batch.end_position
+    run = None
+    for found in BatchScan(lambda size, at: data[at : at + size], len(data), range(offsets.stop)).checksummed():
+        if isinstance(found, str):
+            continue
+        try:
+            batch = _Run(range(found.batch.base_offset, found.batch.last_offset + 1), found.position, found.end, 1)
+        except LogError:  # an old format's wrapper has its first offset inside
+            continue
+        if run is not None and (run.end_position, run.offsets.stop) == (batch.position, batch.offsets.start):
+            batch = _Run(range(run.offsets.start, batch.offsets.stop), run.position, found.end, run.batches + 1)
+        elif run is not None:
+            yield run
+        run = batch
     if run is not None:
         yield run
-
-
-def _batch_at(data: bytes, position: int) -> _Run | None:
-    try:
-        head = peek(data, position)
-        if head is None or (end := position + head[1]) > len(data):
-            return None
-        (batch,) = verified([parse_batch(memoryview(data)[position:end])], range(MAX_INT64))
-        return _Run(range(batch.base_offset, batch.last_offset + 1), position, end, 1)
-    except LogError:
-        return None
-
-
-def _after_damage(data: bytes, position: int, offsets: range) -> int:
-    """Where the next batch begins. The damaged one's length comes first, since a value may look like a batch."""
-    end = position + _LENGTH_END + int.from_bytes(data[position + _OFFSET_BYTES : position + _LENGTH_END])
-    if end == len(data) or _batch_at(data, end):
-        return end
-    while (magic_at := data.find(2, position + MAGIC_OFFSET + 1)) >= 0:
-        position = magic_at - MAGIC_OFFSET
-        if int.from_bytes(data[position : position + _OFFSET_BYTES]) in offsets and _batch_at(data, position):
-            return position
-    return len(data)

@@ -34,6 +34,7 @@ from odradek.dev.discovery.detach import READY, DetachedOutput, start_detached
 from odradek.dev.discovery.running import TEMPORARY_PREFIX, RunningCluster, is_asked_to_stop, noted, running_clusters
 from odradek.dev.supervisor import DEFAULT, JAVA, PLAINTEXT, PROTOCOLS, SECURE, Plan, Supervisor
 from odradek.network.inputs.directories import checked_option
+from odradek.platform.compiled import slower_notice
 from odradek.platform.files import temporary_directory
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
@@ -306,6 +307,8 @@ def _run(
     try:
         if not supervisor.start(goes_on):
             return
+        if notice := slower_notice():  # the brokers say it only in their logs
+            _tell(notice)
         publish(plan.directory, control.port, token)
         note = _note(plan, supervisor, temporary, is_detached=detached is not None)
         notes.enter_context(noted(note))

@@ -12,13 +12,11 @@ import json
 import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
 from typing import Any, TypeVar
 
 import click
 
 from odradek.cli.terminal.table import escaped, escaped_json, print_table
-from odradek.network.inputs.json_text import exact_json
 
 F = TypeVar("F", bound=Callable[..., Any])
 FORMS = ("table", "json", "yaml")
@@ -113,7 +111,7 @@ def document(value: Mapping[str, object], as_text: Callable[[], object]) -> None
     if is_for_people():
         as_text()
     else:
-        click.echo(_written(value, _own_form()), nl=False)
+        click.echo(_written(value, own_form()), nl=False)
 
 
 def listing(values: Sequence[Mapping[str, object]], as_text: Callable[[], object]) -> None:
@@ -129,19 +127,14 @@ def item(text: str, facts: Mapping[str, object]) -> None:
     if is_for_people():
         click.echo(escaped(text, _LAYOUT))
     else:
-        click.echo(item_format()(facts), nl=False)
+        click.echo(item_text(facts), nl=False)
 
 
-def item_format(*, is_decoded: bool = False) -> Callable[[Mapping[str, object]], str]:
-    """The text that `item` writes for a program, for a command that buffers its output.
-
-    Items with decoded values are searched for numbers that have to keep their digits, which takes time.
-    """
-    if _own_form() != "json":
-        return lambda facts: f"---\n{_written(facts, 'yaml')}"
-    encoder = json.JSONEncoder(ensure_ascii=False, default=str)
-    encode = partial(exact_json, encoder=encoder) if is_decoded else encoder.encode
-    return lambda facts: escaped_json(encode(facts)) + "\n"
+def item_text(facts: Mapping[str, object]) -> str:
+    """The text that `item` writes for a program."""
+    if own_form() != "json":
+        return f"---\n{_written(facts, 'yaml')}"
+    return escaped_json(json.dumps(facts, ensure_ascii=False, default=str)) + "\n"
 
 
 def line(text: str) -> None:
@@ -161,7 +154,7 @@ def warn(text: str) -> None:
     click.echo(escaped(f"odradek: warning: {text}"), err=True)
 
 
-def _own_form() -> str:
+def own_form() -> str:
     """The form of a command that writes for itself."""
     meta = click.get_current_context().meta
     meta[_WRITTEN] = True

@@ -40,6 +40,15 @@ class Interrupts:
         finally:
             self._is_deferred = False
 
+    @contextlib.contextmanager
+    def postponed(self) -> Iterator[None]:
+        """Like `deferred`, but a first signal raises at the end of the block."""
+        before = self.number
+        with self.deferred():
+            yield
+        if self.number != before:
+            raise KeyboardInterrupt
+
     def _on_signal(self, number: int, _: Any) -> None:
         is_first = self.number is None
         self.number = self.number or number

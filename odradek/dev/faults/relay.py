@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
 from odradek.network.protocol.codec.primitives import as_buffer
 from odradek.network.protocol.file_range import release_parts
 from odradek.network.protocol.header import decode_response
-from odradek.network.server.requests.request import CLOSE_CONNECTION, NO_OP, RESUME, SEND, START_THROTTLING, Request
+from odradek.network.server.requests.request import Request
 
 Serve = Callable[[Request], None]
 Later = Callable[[Callable[[], None], int], object]
@@ -43,31 +43,33 @@ class Relay:
         self.head = bytes(request.frame[: request.body_offset])
         self.now_ns = request.responder.now_ns
 
-    def respond(self, request: Request, kind: int, payload: Any) -> None:
-        original = self.request
-        if kind == START_THROTTLING:
-            original.start_throttle(payload)
-        elif kind == RESUME:
-            original.resume_on_loop(payload)
-        elif kind == CLOSE_CONNECTION:
-            original.close_connection()
-        elif kind == SEND:
-            try:
-                frame = b"".join(map(as_buffer, payload))
-            finally:
-                release_parts(payload)
-            self.on_response(decode_response(original.header, frame[4:]))
-        elif kind == NO_OP:
-            self.on_response(None)
-        elif payload is not None:
-            original.close_later(payload)
-        else:  # the copy is dispatched again, on the thread that the original would get
-            original.handler = partial(_serve_again, request)
-            original.dispatch_again()
+    def send(self, requests: list[Request], frames: Sequence[list[Any] | None], error_codes: Sequence[int]) -> None:
+        (parts,) = frames  # the handler pool serves each request alone
+        if parts is None:
+            self.request.close_connection()
+            return
+        try:
+            frame = b"".join(map(as_buffer, parts))
+        finally:
+            release_parts(parts)
+        self.on_response(decode_response(self.request.header, frame[4:]) if frame else None)
 
-    def respond_group(self, requests: list[Request], frames: list[bytes], error_codes: tuple[int, ...]) -> None:
-        """The handler pool serves each request alone, so the group is the copy."""
-        self.respond(requests[0], SEND, frames)
+    def close_later(self, request: Request, delay_ms: int) -> None:
+        self.request.close_later(delay_ms)
+
+    def read_on(self, request: Request, depth: int, release: Callable[[], None]) -> None:
+        release()  # the original keeps its connection waiting
+
+    def start_throttle(self, request: Request, delay_ms: int) -> None:
+        self.request.start_throttle(delay_ms)
+
+    def continue_in_turn(self, request: Request, work: Callable[[], None]) -> None:
+        self.request.continue_in_turn(work)
+
+    def dispatch_again(self, request: Request) -> None:
+        """On the thread that the original would get."""
+        self.request.handler = partial(_serve_again, request)
+        self.request.dispatch_again()
 
     def is_gone(self, request: Request) -> bool:
         return self.request.is_gone

@@ -138,11 +138,10 @@ class DevServer(BrokerServer):
         purgatory = delayed.fetch if api == "Fetch" else delayed.share_fetch
         for fetch in list(delayed.fetch.waiting) if api == "Fetch" else ():
             fetch.force_complete()
-        for lists in () if purgatory is None else purgatory.watch_lists:
-            watched: Any
-            for watched in list(lists.values()):
-                for operation in list(watched) if isinstance(watched, dict) else [watched]:
-                    operation.force_complete()
+        watched: Any
+        for watched in () if purgatory is None else list(purgatory.by_key.values()):
+            for operation in list(watched) if isinstance(watched, dict) else [watched]:
+                operation.force_complete()
 
     def _answer(self) -> float | None:
         if not (line := self._questions.readline()):

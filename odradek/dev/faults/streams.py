@@ -26,8 +26,7 @@ from odradek.dev.faults.relay import Later, serve_amended
 from odradek.dev.faults.rules import DRAWN, Rule, RuleFile
 from odradek.log.errors import LogError
 from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, RecordBatch, peek, write_header
-from odradek.log.records.record import iter_keys, record_bytes
-from odradek.log.records.varint import decode_varint
+from odradek.log.records.record import iter_keys, reader_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.server.requests.request import Request
 
@@ -196,10 +195,10 @@ def _below(batch: RecordBatch, end: int) -> bytes:
     """The batch without its offsets from `end` on. The consumer's next fetch gets it whole, and skips the others."""
     if batch.next_offset <= end or not (count := sum(offset < end for offset, _, _ in iter_keys(batch))):
         return bytes(batch.view)
-    plain, size = record_bytes(batch), 0
+    reader = reader_of(batch)
     for _ in range(count):
-        size = sum(decode_varint(plain, size))
-    made = bytearray(HEADER_SIZE) + plain[:size]
+        reader.next()
+    made = bytearray(HEADER_SIZE) + reader.source[: reader.record_end]
     write_header(
         made,
         0,

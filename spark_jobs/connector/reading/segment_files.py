@@ -28,7 +28,8 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.spark_jobs.connector.offsets.open_transactions import warn_of
 from odradek.spark_jobs.connector.reading.pushdown import Bounds
 from odradek.spark_jobs.options.locations import local_path
-from odradek.spark_jobs.records import decode_loop
+from odradek.spark_jobs.records import batch_table
+from odradek.spark_jobs.records.columns import Int64s
 from odradek.spark_jobs.records.decoder import CONTROL, TRANSACTIONAL, CorruptBatchError, Decoder, is_abort
 from odradek.spark_jobs.workers.task import task
 
@@ -36,7 +37,7 @@ logger = logging.getLogger("spark_jobs.segment_files")
 
 READ_BYTES = 16 * 1024 * 1024
 MAX_OFFSET = 2**63 - 1
-_TRANSACTION_COLUMNS = [decode_loop.POSITION, decode_loop.BASE_OFFSET, decode_loop.ATTRIBUTES, decode_loop.PRODUCER_ID]
+_TRANSACTION_COLUMNS = [batch_table.POSITION, batch_table.BASE_OFFSET, batch_table.ATTRIBUTES, batch_table.PRODUCER_ID]
 
 Aborted = tuple[int, int, int]
 """A transaction's producer id, first offset and last offset."""
@@ -242,7 +243,7 @@ def _transactions(segments: list[Segment]) -> tuple[int, list[Aborted]]:
     for segment in segments[start:]:
         try:
             for _, data, table in _chunks(segment, 0, segment.size):
-                rows = table[(table[:, decode_loop.ATTRIBUTES] & TRANSACTIONAL > 0) & (table[:, decode_loop.COUNT] > 0)]
+                rows = table[(table[:, batch_table.ATTRIBUTES] & TRANSACTIONAL > 0) & (table[:, batch_table.COUNT] > 0)]
                 for at, offset, attributes, producer in rows[:, _TRANSACTION_COLUMNS].tolist():
                     if not attributes & CONTROL:
                         open_since.setdefault(producer, offset)
@@ -288,29 +289,29 @@ def read_piece(
                 _verify(segment, data, position, table, following)
                 following = max(
                     following,
-                    int((table[:, decode_loop.BASE_OFFSET] + table[:, decode_loop.LAST_OFFSET_DELTA]).max()) + 1,
+                    int((table[:, batch_table.BASE_OFFSET] + table[:, batch_table.LAST_OFFSET_DELTA]).max()) + 1,
                 )
             yield from decoder.decode(data, read_committed=read_committed)
             if decoder.next_offset >= piece.end_offset:
                 return
 
 
-def _chunks(segment: Segment, position: int, end: int) -> Iterator[tuple[int, memoryview, decode_loop.Int64s]]:
+def _chunks(segment: Segment, position: int, end: int) -> Iterator[tuple[int, memoryview, Int64s]]:
     """The position, the bytes and the batch table of each run of whole batches. Raises CorruptBatchError."""
     step = READ_BYTES
     with open(segment.path, "rb", buffering=0) as file:
         while position < end:
             data = memoryview(os.pread(file.fileno(), min(step, end - position), position))
-            table = decode_loop.scan_batches(decode_loop.as_buffer(data), len(data))
-            if len(table) and table[-1, decode_loop.SIZE] < 0:
-                torn = int(table[-1, decode_loop.POSITION])
+            table = batch_table.scan_batches(data)
+            if len(table) and table[-1, batch_table.SIZE] < 0:
+                torn = int(table[-1, batch_table.POSITION])
                 if torn:
                     yield position, data[:torn], table[:-1]
                 if segment.next_base is None and not any(data[torn : torn + 1024]):
                     return  # Preallocated space behind the last batch.
                 raise CorruptBatchError(f"{segment.path} at position {position + torn}: no valid batch header")
             if len(table):
-                whole = int(table[-1, decode_loop.POSITION] + table[-1, decode_loop.SIZE])
+                whole = int(table[-1, batch_table.POSITION] + table[-1, batch_table.SIZE])
                 yield position, data[:whole], table
                 position += whole
             elif position + step < end:
@@ -321,17 +322,17 @@ def _chunks(segment: Segment, position: int, end: int) -> Iterator[tuple[int, me
                 raise CorruptBatchError(f"{segment.path} at position {position}: the batch is truncated")
 
 
-def _verify(segment: Segment, data: memoryview, position: int, table: decode_loop.Int64s, next_offset: int) -> None:
+def _verify(segment: Segment, data: memoryview, position: int, table: Int64s, next_offset: int) -> None:
     """Checksums, and offsets, which no checksum covers: ascending and within the segment."""
     end = MAX_OFFSET if segment.next_base is None else segment.next_base
     for row in table:
-        at = int(row[decode_loop.POSITION])
-        if row[decode_loop.MAGIC] < 2:
+        at = int(row[batch_table.POSITION])
+        if row[batch_table.MAGIC] < 2:
             continue
-        base = int(row[decode_loop.BASE_OFFSET])
+        base = int(row[batch_table.BASE_OFFSET])
         where = f"{segment.path} at position {position + at}: the batch at offset {base}"
         if not RecordBatch(data, at).is_valid():
             raise CorruptBatchError(f"{where} has a wrong checksum")
         if not next_offset <= base < end:
             raise CorruptBatchError(f"{where} is out of order: expected offsets from {next_offset} to {end - 1}")
-        next_offset = base + int(row[decode_loop.LAST_OFFSET_DELTA]) + 1
+        next_offset = base + int(row[batch_table.LAST_OFFSET_DELTA]) + 1

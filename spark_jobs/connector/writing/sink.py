@@ -34,7 +34,6 @@ from odradek.spark_jobs.connector.writing.tally import Tallies, columns_of, rows
 from odradek.spark_jobs.connector.writing.unfinished import ENDED_OPTION, RECORD_OPTION, Unfinished, new_token
 from odradek.spark_jobs.options.checks import OptionError
 from odradek.spark_jobs.options.write import WriteOptions
-from odradek.spark_jobs.records import encode_loop as enc
 from odradek.spark_jobs.records.encoder import Columns, Headers, RowError, Slices, encode_batches
 from odradek.spark_jobs.records.timestamps import HEADER, in_headers
 from odradek.spark_jobs.spark_versions import DataSourceArrowWriter, DataSourceStreamArrowWriter, WriterCommitMessage
@@ -46,6 +45,8 @@ from odradek.timer.clock import Clock, SystemClock
 
 Int64s = npt.NDArray[np.int64]
 
+_RECORD_OVERHEAD = 36
+"""The most that a record without headers takes beside its key and its value."""
 _NO_TIMESTAMP = -1
 # Rows are gathered up to this size before they are spread over partitions, so that batches are worth sending.
 GATHER_BYTES = 8 * 1024 * 1024
@@ -302,9 +303,7 @@ class _Spread:
 
     def _partitions(self, columns: Columns, rows: Int64s, given: Any, topic: str, count: int) -> Int64s:
         """By the partition column, else by the key's hash, else in runs that change partition with each batch."""
-        edges = columns.keys.edges[rows]
-        targets = np.empty(len(rows), np.int64)
-        enc.hash_keys(columns.keys.data, edges, targets)
+        targets = Slices(columns.keys.data, columns.keys.edges[rows]).hashes()
         keyless = targets < 0
         targets %= count
         if keyless.any():
@@ -325,7 +324,7 @@ class _Spread:
     ) -> None:
         where = np.flatnonzero(keyless)
         edges = columns.values.edges[rows[where]]
-        size = np.cumsum(np.maximum(edges[:, 1] - edges[:, 0], 0) + enc.RECORD_OVERHEAD)
+        size = np.cumsum(np.maximum(edges[:, 1] - edges[:, 0], 0) + _RECORD_OVERHEAD)
         run = size // self._options.batch_bytes
         targets[where] = (self._turn + run) % count
         self._turn += int(run[-1]) + 1

@@ -11,7 +11,6 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
-from odradek.spark_jobs.records import encode_loop as enc
 from odradek.spark_jobs.records.encoder import Headers, RowError, Slices
 
 Hashes = npt.NDArray[np.uint64]
@@ -93,9 +92,7 @@ def _mixed(hashes: Hashes, more: Hashes) -> Hashes:
 
 
 def _hashes(slices: Slices) -> Hashes:
-    found = np.empty(len(slices.edges), np.int64)
-    enc.hash_keys(slices.data, slices.edges, found)
-    return found.astype(np.uint64)
+    return slices.hashes().astype(np.uint64)
 
 
 def _header_hashes(headers: Headers) -> Hashes:

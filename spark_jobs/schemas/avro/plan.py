@@ -9,37 +9,38 @@ import numpy as np
 import pyarrow as pa
 
 from odradek.schemas.avro.tree import NO_DEFAULT, AvroType, Field
-from odradek.spark_jobs.schemas.avro import loop
 from odradek.spark_jobs.schemas.avro.column_types import column_type, single_type
 from odradek.spark_jobs.schemas.avro.resolution import best_match, field_targets
 from odradek.spark_jobs.schemas.avro.values import Convert, ResolutionError, default_value, scalar_converter
 from odradek.spark_jobs.schemas.columnar import arrays
-from odradek.spark_jobs.schemas.columnar.cells import big_endian_integers
-from odradek.spark_jobs.schemas.columnar.program import RECORDS, UNKEPT, Build, Cells, Nodes, NoProgramError, Program
+from odradek.spark_jobs.schemas.columnar import nodes as ops
+from odradek.spark_jobs.schemas.columnar.nodes import RECORDS, UNKEPT, Nodes, NoProgramError
+from odradek.spark_jobs.schemas.columnar.payload_loops import AvroLoop, widen_integers
+from odradek.spark_jobs.schemas.columnar.program import Build, Cells, Program
 from odradek.spark_jobs.schemas.shapes import AS_TEXT
 
 _OPS = {
-    "null": loop.NULL,
-    "boolean": loop.BOOLEAN,
-    "int": loop.INT,
-    "long": loop.LONG,
-    "float": loop.FLOAT,
-    "double": loop.FLOAT,
-    "bytes": loop.BYTES,
-    "string": loop.BYTES,  # text only if the reader takes it as that
-    "enum": loop.ENUM,
-    "fixed": loop.FIXED,
-    "record": loop.RECORD,
-    "array": loop.BLOCKS,
-    "map": loop.BLOCKS,
-    "union": loop.UNION,
+    "null": ops.NOTHING,
+    "boolean": ops.BOOLEAN,
+    "int": ops.INT,
+    "long": ops.LONG,
+    "float": ops.FIXED32,
+    "double": ops.FIXED64,
+    "bytes": ops.BYTES,
+    "string": ops.BYTES,  # text only if the reader takes it as that
+    "enum": ops.ENUM,
+    "fixed": ops.FIXED,
+    "record": ops.RECORD,
+    "array": ops.REPEATED,
+    "map": ops.REPEATED,
+    "union": ops.UNION,
 }
 _FLOAT_SIZES = {"float": 4, "double": 8}
 
 
 def avro_program(writer: AvroType, reader: AvroType) -> Program | None:
     """For a writer schema that does not contain itself."""
-    return Program.planned(loop.read_avro, lambda nodes: _Planner(nodes, writer).value(writer, reader, RECORDS))
+    return Program.planned(AvroLoop, lambda nodes: _Planner(nodes, writer).value(writer, reader, RECORDS))
 
 
 class _Planner:
@@ -56,7 +57,7 @@ class _Planner:
         is_union = reader.kind == "union"
         match = best_match(writer, reader.children if is_union else (reader,), siblings)
         if match is None or AS_TEXT in match.attributes or match.kind == "null":
-            return self._nulls(loop.NULL if match and match.kind == "null" else loop.FAIL, scope, kind)
+            return self._nulls(ops.NOTHING if match and match.kind == "null" else ops.FAIL, scope, kind)
         if not is_union or single_type(reader) is not None:
             return self._matched(writer, match, scope, kind)
         member = reader.members.index(match)
@@ -75,20 +76,19 @@ class _Planner:
         return node, lambda cells: pa.nulls(cells.count(node), kind)
 
     def _node(self, writer: AvroType, scope: int, *, is_text: bool = False) -> int:
+        size = 0
         if writer.kind in ("enum", "fixed"):
             size = len(writer.attributes["symbols"]) if writer.kind == "enum" else writer.attributes["size"]
-        else:
-            size = _FLOAT_SIZES.get(writer.kind, 0)
         is_whole_payload = writer is self._root and writer.kind == "bytes"
         nests_unions = writer.kind == "union" and any(each.kind == "union" for each in writer.children)
         if type(size) is not int or size < 0 or nests_unions or (is_whole_payload and is_text):
             raise NoProgramError
-        op = loop.REST if is_whole_payload else loop.STRING if is_text else _OPS[writer.kind]
-        return self._nodes.add(op, scope, {loop.SIZE: size})
+        op = ops.REST if is_whole_payload else ops.STRING if is_text else _OPS[writer.kind]
+        return self._nodes.add(op, scope, extent=size)
 
     def _skipped(self, writer: AvroType) -> int:
         node = self._node(writer, UNKEPT)
-        keys = [self._nodes.add(loop.STRING, UNKEPT)] if writer.kind == "map" else []
+        keys = [self._nodes.add(ops.STRING, UNKEPT)] if writer.kind == "map" else []
         parts = (*writer.children, *(each.type for each in writer.fields))
         self._nodes.link(node, [*keys, *map(self._skipped, parts)])
         return node
@@ -98,7 +98,7 @@ class _Planner:
         branches = [self.value(each, reader, scope, writer.children) for each in writer.children]
         self._nodes.link(node, [each for each, _ in branches])
         if not branches:
-            return self._nulls(loop.FAIL, scope, column_type(reader))
+            return self._nulls(ops.FAIL, scope, column_type(reader))
         builds = [build for _, build in branches]
         others = [build for build, each in zip(builds, writer.children, strict=True) if each.kind != "null"]
         if len(others) == 1:  # it is null wherever its branch was not written
@@ -112,14 +112,14 @@ class _Planner:
         if writer.kind in ("array", "map"):
             parts = [self.value(writer.children[0], reader.children[0], node)]
             if writer.kind == "map":
-                key = self._nodes.add(loop.STRING, node)
+                key = self._nodes.add(ops.STRING, node)
                 parts.insert(0, (key, lambda cells: cells.binary(key, pa.string())))
             self._nodes.link(node, [each for each, _ in parts])
             return node, lambda cells: cells.collection(node, kind, [build for _, build in parts])
         try:
             return node, _scalar(node, writer, scalar_converter(writer, reader), kind)
         except ResolutionError:
-            return self._nulls(loop.FAIL, scope, kind)
+            return self._nulls(ops.FAIL, scope, kind)
 
     def _record(self, node: int, writer: AvroType, reader: AvroType, scope: int, kind: pa.DataType) -> Build:
         targets, children, builds = field_targets(writer, reader), [], {}
@@ -181,8 +181,8 @@ def _symbols(node: int, symbols: Sequence[str], convert: Convert) -> Build:
     names: list[str | None] = [None] * len(symbols)
     for number, symbol in enumerate(symbols):
         with contextlib.suppress(*arrays.MISFITS):
-            names[number] = pa.scalar(convert(symbol), pa.string()).as_py()
-    known = pa.array(names, pa.string())
+            names[number] = arrays.of_values([convert(symbol)], pa.string())[0].as_py()
+    known = arrays.of_values(names, pa.string())
 
     def build(cells: Cells) -> pa.Array:
         found = known.take(cells.numbers(node, pa.int64()))
@@ -197,8 +197,8 @@ def _decimals(node: int, convert: Convert, kind: pa.DataType, has_same_scale: bo
     def build(cells: Cells) -> pa.Array:
         spans = cells.spans(node)
         if has_same_scale and (spans[:, 1] - spans[:, 0] <= kind.byte_width).all():
-            words = np.empty_like(spans)
-            big_endian_integers(cells.data, spans, words)
+            words = np.empty(16 * len(spans), np.uint8)
+            widen_integers(cells.data.data, spans.data, words.data)
             found = arrays.assembled(kind, cells.written(node), [words])
             with contextlib.suppress(pa.ArrowInvalid):  # more digits than the column has
                 found.validate(full=True)

@@ -1,4 +1,8 @@
-"""Builds and converts Arrow arrays. A value that does not fit raises `RefusedError`, which finds its record."""
+"""Builds and converts Arrow arrays. A value that does not fit raises `RefusedError`, which finds its record.
+
+`pa.array`, `pa.scalar`, `to_numpy` and `take` with NumPy's indices import pandas, which costs each worker 36 MB and
+0.3 s. The usual way of a record therefore keeps to the functions here.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,7 @@ import numpy.typing as npt
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from odradek.spark_jobs.records.decode_loop import Int64s
+from odradek.spark_jobs.records.columns import Int64s
 
 Mask = npt.NDArray[np.bool_]
 MISFITS = (pa.ArrowException, TypeError, ValueError, ArithmeticError, RecursionError)
@@ -33,8 +37,18 @@ def refuse(wrong: Mask) -> None:
 
 
 def valid_of(array: pa.Array) -> Mask:
-    found: Mask = array.is_valid().to_numpy(zero_copy_only=False)
-    return found
+    if array.null_count in (0, len(array)):
+        return np.full(len(array), not array.null_count)
+    bits = np.unpackbits(
+        np.frombuffer(array.buffers()[0], np.uint8), count=array.offset + len(array), bitorder="little"
+    )
+    return bits[array.offset :].view(np.bool_)
+
+
+def integers_of(array: pa.Array) -> Int64s:
+    """The values of an array of integers, of which a null is arbitrary."""
+    wide = array.cast(pa.int64())
+    return np.frombuffer(wide.buffers()[1] or b"", np.int64, len(wide), 8 * wide.offset)
 
 
 def assembled(
@@ -54,6 +68,21 @@ def numbers(kind: pa.DataType, valid: Mask, values: npt.NDArray[Any]) -> pa.Arra
         return assembled(kind, valid, [values.astype(f"{'f' if pa.types.is_floating(kind) else 'i'}{kind.byte_width}")])
 
 
+def of_values(values: list[Any], kind: pa.DataType) -> pa.Array:
+    """Python's values as an array, without pandas if they are text. Raises MISFITS."""
+    if kind == pa.string() and all(isinstance(each, str | None) for each in values):
+        encoded = [(each or "").encode() for each in values]
+        if (offsets := np.cumsum([0, *map(len, encoded)]))[-1] < 2**31:
+            valid = np.array([each is not None for each in values], np.bool_)
+            return assembled(kind, valid, [offsets.astype(np.int32), b"".join(encoded)])
+    return pa.array(values, kind)
+
+
+def taken(array: pa.Array, positions: Int64s) -> pa.Array:
+    """The values at these positions, and null for a negative one."""
+    return array.take(numbers(pa.int64(), positions >= 0, positions))
+
+
 def floats(bits: Int64s, size: int) -> npt.NDArray[Any]:
     """The floats of `size` bytes that have these bits."""
     return bits.astype(f"i{size}").view(f"f{size}")
@@ -61,8 +90,8 @@ def floats(bits: Int64s, size: int) -> npt.NDArray[Any]:
 
 def exact_floats(integers: pa.Array, kind: pa.DataType) -> pa.Array:
     """Refuses the integers beyond those that the type holds without a gap."""
-    values, limit = integers.fill_null(0).to_numpy(), 2 ** (24 if kind == pa.float32() else 53)
-    refuse((values > limit) | (values < -limit))
+    values, limit = integers_of(integers), 2 ** (24 if kind == pa.float32() else 53)
+    refuse(((values > limit) | (values < -limit)) & valid_of(integers))
     return integers.cast(kind)
 
 
@@ -96,13 +125,13 @@ def collection(kind: pa.DataType, valid: Mask, offsets: npt.NDArray[Any], parts:
 
 def chosen(arrays: Sequence[pa.Array], choices: Int64s) -> pa.Array:
     """At each position, the value that the chosen array has there."""
-    return pa.concat_arrays(arrays).take(choices * len(choices) + np.arange(len(choices)))
+    return taken(pa.concat_arrays(arrays), choices * len(choices) + np.arange(len(choices)))
 
 
 def constant(value: Any, kind: pa.DataType) -> pa.Array | None:
     """An array of this one value; None if it does not fit."""
     try:
-        return pa.array([value], kind)
+        return of_values([value], kind)
     except MISFITS:
         return None
 
@@ -110,7 +139,7 @@ def constant(value: Any, kind: pa.DataType) -> pa.Array | None:
 def each_value(array: pa.Array, convert: Callable[[Any], Any], kind: pa.DataType | None) -> pa.Array | None:
     """Convert the values other than null in Python, each distinct one once. Without a type they are only checked."""
     if pa.types.is_floating(array.type) or pa.types.is_nested(array.type):
-        distinct, indices = array, pa.array(np.arange(len(array)), mask=~valid_of(array))
+        distinct, indices = array, numbers(pa.int64(), valid_of(array), np.arange(len(array)))
     else:
         encoded = array.dictionary_encode()
         distinct, indices = encoded.dictionary, encoded.indices
@@ -123,7 +152,7 @@ def each_value(array: pa.Array, convert: Callable[[Any], Any], kind: pa.DataType
             results.append(None)
     if not wrong:
         try:
-            return None if kind is None else pa.array(results, kind).take(indices)
+            return None if kind is None else of_values(results, kind).take(indices)
         except MISFITS:
             wrong = [n for n, each in enumerate(results) if constant(each, kind) is None] or list(range(len(results)))
     is_wrong = pc.is_in(indices, pa.array(wrong, indices.type))

@@ -1,19 +1,19 @@
-"""Plans the nodes of a schema, and runs a format's loop over records in bounded memory."""
+"""Runs a format's loop over records in bounded memory, and makes arrays of its cells."""
 
 from __future__ import annotations
 
-import itertools
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 import numpy as np
 import pyarrow as pa
 
+from odradek.platform.compiled import is_compiled
 from odradek.schemas.errors import UnsupportedSchemaError
-from odradek.spark_jobs.records.decode_loop import Int64s
-from odradek.spark_jobs.records.loops.compiled import COMPILED
-from odradek.spark_jobs.schemas.columnar import cells as c
+from odradek.spark_jobs.records.column_loops import Fields
+from odradek.spark_jobs.records.columns import Int64s, joined
+from odradek.spark_jobs.schemas.columnar import payload_loops
 from odradek.spark_jobs.schemas.columnar.arrays import (
     Mask,
     RefusedError,
@@ -24,18 +24,11 @@ from odradek.spark_jobs.schemas.columnar.arrays import (
     refuse,
     within,
 )
+from odradek.spark_jobs.schemas.columnar.nodes import RECORDS, UNKEPT, Nodes, NoProgramError
 
-MAX_NODES = 20_000
-"""A schema that expands to more is left to the row decoder."""
 MAX_CELLS = 1 << 21
 MAX_BYTES = 1 << 26
 """The cells, of 16 bytes, and the payloads of one run. Only a single record may take more."""
-RECORDS, UNKEPT = 0, -1
-"""Scopes. Any other is the node of an array or map."""
-
-
-class NoProgramError(Exception):
-    """Only the row decoder can read this schema."""
 
 
 class _TooLargeError(Exception):
@@ -69,10 +62,8 @@ class Cells:
 
     def binary(self, node: int, kind: pa.DataType, valid: Mask | None = None) -> pa.Array:
         """Bytes, or text that the loop has checked. An absent value that is `valid` is empty."""
-        spans = self.spans(node)
-        out, offsets = np.empty((spans[:, 1] - spans[:, 0]).sum(), np.uint8), np.zeros(len(spans) + 1, np.int64)
-        c.copy_spans(self.data, spans, out, offsets)
-        return assembled(kind, self.written(node) if valid is None else valid, [offsets.astype(np.int32), out])
+        offsets, content, _ = joined(self.data.data, self.spans(node))
+        return assembled(kind, self.written(node) if valid is None else valid, [offsets, content])
 
     def offsets(self, node: int) -> Int64s:
         """Of the items of an array or map."""
@@ -95,52 +86,25 @@ Build = Callable[[Cells], pa.Array]
 def _refuse_repeated(keys: pa.Array, lengths: Int64s) -> None:
     _, edges, data = (keys if keys.type == pa.string() else keys.cast(pa.string())).buffers()
     offsets = np.frombuffer(edges, np.int32, len(keys) + 1).astype(np.int64)
-    spans, hashes = np.column_stack((offsets[:-1], offsets[1:])), np.empty(len(keys), np.int64)
-    c.hash_keys_of_maps(np.frombuffer(data, np.uint8), spans, np.repeat(np.arange(len(lengths)), lengths), hashes)
+    owners, hashes = np.repeat(np.arange(len(lengths), dtype=np.int64), lengths), np.empty(len(keys), np.int64)
+    payload_loops.hash_keys_of_maps(np.frombuffer(data, np.uint8).data, offsets.data, owners.data, hashes.data)
     ordered = np.sort(hashes)
     if len(repeated := ordered[1:][ordered[1:] == ordered[:-1]]):
         refuse(np.isin(hashes, repeated))
-
-
-class Nodes:
-    """A node table that is being planned. Node 0 stands for none, and keeps nothing."""
-
-    def __init__(self) -> None:
-        self.rows = [[0] * c.WIDTH]
-        self.scopes = [UNKEPT]
-        self.names = bytearray(1)  # no span may end at 0
-
-    def add(self, op: int, scope: int, columns: Mapping[int, int] | None = None) -> int:
-        """A new node with a cell for each item of `scope`. Raises NoProgramError."""
-        if len(self.rows) > MAX_NODES:
-            raise NoProgramError
-        self.rows.append([0] * c.WIDTH)
-        self.scopes.append(scope)
-        self.set(len(self.rows) - 1, {c.OP: op, **(columns or {})})
-        return len(self.rows) - 1
-
-    def set(self, node: int, columns: Mapping[int, int]) -> None:
-        for column, value in columns.items():
-            self.rows[node][column] = min(value, 2**62)
-
-    def link(self, node: int, children: Sequence[int]) -> None:
-        self.set(node, {c.CHILD: children[0] if children else 0})
-        for one, following in itertools.pairwise(children):
-            self.set(one, {c.NEXT: following})
 
 
 @dataclass
 class Program:
     """Decodes the payloads of one writer schema."""
 
-    loop: Callable[..., None]
-    nodes: Int64s
+    loop: type[payload_loops.Loop]
+    nodes: Any
     scopes: Int64s
     names: bytes
     root: int
     build: Build
     has_scratch: bool = False
-    """Whether the loop needs as many free bytes behind ``data`` as it has itself."""
+    """Whether the loop needs a copy of the payloads, with the names before it and as many free bytes behind."""
     prefixes: Sequence[bytes] = (b"",)
     """A payload begins with one of them, which the loop does not read."""
     _items: dict[int, float] = field(default_factory=dict)
@@ -148,18 +112,17 @@ class Program:
 
     @classmethod
     def planned(
-        cls, loop: Callable[..., None], plan: Callable[[Nodes], tuple[int, Build]], **more: Any
+        cls, loop: type[payload_loops.Loop], plan: Callable[[Nodes], tuple[int, Build]], **more: Any
     ) -> Program | None:
-        """`plan` adds nodes and returns the root. None if only the row decoder can read the schema."""
-        if not COMPILED:
+        """`plan` adds nodes and returns the root. None if the schema is left to the row decoder."""
+        if not is_compiled():
             return None
         nodes = Nodes()
         try:
             root, build = plan(nodes)
         except (NoProgramError, RecursionError):
             return None
-        table, scopes = np.array(nodes.rows, np.int64), np.array(nodes.scopes, np.int64)
-        return cls(loop, table, scopes, bytes(nodes.names), root, build, **more)
+        return cls(loop, nodes.table(), np.array(nodes.scopes, np.int64), bytes(nodes.names), root, build, **more)
 
     def then(self, convert: Callable[[pa.Array], pa.Array]) -> Program:
         """The program whose arrays pass through `convert`, which may refuse values."""
@@ -173,7 +136,7 @@ class Program:
             if not len(rows := pending.pop()):
                 continue
             try:
-                yield rows, self.build(self._run(data, spans[rows]))
+                yield rows, self.build(self._run(data, spans.take(rows, axis=0)))
             except RefusedError as error:  # their items are among the others', so those are read again
                 pending.append(np.delete(rows, error.positions))
             except _TooLargeError:
@@ -182,24 +145,39 @@ class Program:
                 continue  # such as defaults that add up to more than an array holds, or a check that does not compile
 
     def _after_prefixes(self, data: Any, spans: Int64s) -> tuple[Int64s, Int64s]:
+        if self.prefixes == (b"",):
+            return np.arange(len(spans)), spans
         after, is_known = spans.copy(), np.zeros(len(spans), np.bool_)
         for prefix in self.prefixes:
             rows = np.flatnonzero(spans[:, 1] - spans[:, 0] >= len(prefix))
             for at, byte in enumerate(prefix):
-                rows = rows[data[spans[rows, 0] + at] == byte]
-            after[rows, 0] += len(prefix)
+                rows = rows[data[spans[:, 0][rows] + at] == byte]
+            after[:, 0][rows] += len(prefix)
             is_known[rows] = True
         return np.flatnonzero(is_known), after
 
-    def _run(self, source: Any, spans: Int64s) -> Cells:
+    def _copied(self, source: Any, spans: Int64s, size: int) -> tuple[Any, Int64s]:
+        names, first, last = len(self.names), spans[:, 0].min(), spans[:, 1].max()
+        is_dense = last - first <= 2 * size  # then one copy, with what lies between them, is faster than many
+        data = np.empty(2 * (names + (last - first if is_dense else size) + 8), np.uint8)
+        data[:names] = np.frombuffer(self.names, np.uint8)
+        if is_dense:
+            data[names : names + last - first] = source[first:last]
+            return data, spans + (names - first)
+        fields, offsets = Fields(source.data, spans.data), np.empty(len(spans) + 1, np.int32)
+        fields.measure(offsets.data)
+        fields.join(data[names:].data)
+        edges = offsets.astype(np.int64) + names
+        return data, np.column_stack((edges[:-1], edges[1:]))
+
+    def _run(self, data: Any, spans: Int64s) -> Cells:
         count, size = len(spans), len(self.names) + int((spans[:, 1] - spans[:, 0]).sum())
         if count > 1 and size > MAX_BYTES:
             raise _TooLargeError
-        data, edges = np.empty(size * (1 + self.has_scratch), np.uint8), np.empty(count + 1, np.int64)
-        data[: len(self.names)], edges[0] = np.frombuffer(self.names, np.uint8), len(self.names)
-        c.copy_spans(source, spans, data, edges)
+        if self.has_scratch:
+            data, spans = self._copied(data, spans, size)
         nodes, is_kept = self.nodes.copy(), self.scopes != UNKEPT
-        used, room = nodes[:, c.USED], nodes[:, c.ROOM]
+        used, room = nodes["used"], nodes["room"]
         for node, items in self._items.items():
             room[node] = min(size, int(1.25 * items * count) + 16)
         room[RECORDS] = count
@@ -208,9 +186,11 @@ class Program:
             if count > 1 and sizes.sum() > MAX_CELLS:
                 raise _TooLargeError
             starts = np.cumsum(sizes) - sizes
-            nodes[:, c.CELL], used[:] = np.where(is_kept, starts, -1), 0
+            nodes["cell"], used[:] = np.where(is_kept, starts, -1), 0
             cells, refused = np.zeros((sizes.sum(), 2), np.int64), np.zeros(count, np.uint8)
-            self.loop(data, edges, nodes, self.root, cells, refused)
+            loop, row = self.loop(data, spans, nodes.view(np.recarray), cells, refused), 0
+            while row < count:
+                row = loop.read(self.root, row)
             if (used <= room).all():
                 break
             room[:] = np.where(used > room, 2 * used, room)

@@ -16,7 +16,7 @@ from odradek.schemas.avro.tree import NO_DEFAULT, AvroType, Field, avro_type
 from odradek.schemas.decimals import MAX_PRECISION
 from odradek.schemas.json_schema.digits import parse_with_digits, text_of
 from odradek.schemas.registry.client import Schema
-from odradek.spark_jobs.records.decode_loop import Int64s
+from odradek.spark_jobs.records.columns import Int64s
 from odradek.spark_jobs.schemas.avro.column_types import SCALARS, column_type
 from odradek.spark_jobs.schemas.avro.values import default_value
 from odradek.spark_jobs.schemas.columnar.arrays import MISFITS, Mask, valid_of

@@ -17,14 +17,12 @@ from odradek.schemas.json_schema.nodes import Node
 from odradek.schemas.json_schema.translations import kept_validator, translation
 from odradek.schemas.json_schema.validation import matcher, translated
 from odradek.schemas.registry.client import Schema
-from odradek.spark_jobs.records.loops.warmup import allowance
 from odradek.spark_jobs.schemas.columnar.arrays import valid_of
 from odradek.spark_jobs.schemas.encoding import pieces as p
 from odradek.spark_jobs.schemas.encoding import values as v
 from odradek.spark_jobs.schemas.encoding.pieces import Pieces
 from odradek.spark_jobs.schemas.encoding.values import Values, Write
-from odradek.spark_jobs.schemas.json_schema import loop
-from odradek.spark_jobs.schemas.json_schema.checks import Checks
+from odradek.spark_jobs.schemas.json_schema.checks import Checks, Kind
 from odradek.spark_jobs.schemas.json_schema.decoder import JsonDecoder
 from odradek.spark_jobs.schemas.json_schema.plan import json_program
 from odradek.spark_jobs.schemas.json_schema.readers import ArrayReader, MapReader, Reader, RecordReader
@@ -33,13 +31,13 @@ from odradek.spark_jobs.schemas.shapes import FieldError
 
 _QUOTE, _BACKSLASH, _SPACE = b'"\\ '
 _KINDS = {
-    loop.OBJECT: (pa.types.is_struct, pa.types.is_map),
-    loop.ARRAY: (pa.types.is_list,),
-    loop.INTEGER: (pa.types.is_integer,),
-    loop.FLOAT: (pa.types.is_floating, pa.types.is_decimal),
-    loop.BOOLEAN: (pa.types.is_boolean,),
-    loop.NULL: (pa.types.is_null,),
-    loop.STRING: (v.is_text, v.is_bytes, pa.types.is_date32, pa.types.is_timestamp),
+    Kind.OBJECT: (pa.types.is_struct, pa.types.is_map),
+    Kind.ARRAY: (pa.types.is_list,),
+    Kind.INTEGER: (pa.types.is_integer,),
+    Kind.FLOAT: (pa.types.is_floating, pa.types.is_decimal),
+    Kind.BOOLEAN: (pa.types.is_boolean,),
+    Kind.NULL: (pa.types.is_null,),
+    Kind.STRING: (v.is_text, v.is_bytes, pa.types.is_date32, pa.types.is_timestamp),
 }
 
 
@@ -55,7 +53,7 @@ def json_writer(schema: Schema, kind: pa.DataType) -> Write:
     def write_valid(values: Values) -> Pieces:
         texts = p.joined(write(values), len(values))
         is_left = ~np.isin(values.rows, list(values.faults))
-        if not allowance.take_records(len(values)) and (found := program()) is not None:
+        if (found := program()) is not None:
             edges = p.edges(texts) - p.edges(texts)[0]
             for positions, _ in found.read(p.content(texts), np.column_stack((edges[:-1], edges[1:]))):
                 is_left[positions] = False
@@ -97,7 +95,7 @@ class _Planner:
         return write_nullable
 
     def _is_nullable(self, schemas: Sequence[Node]) -> bool:
-        applied = self._checks.applied(schemas, loop.NULL)
+        applied = self._checks.applied(schemas, Kind.NULL)
         return applied is not None and all(None in each.get("enum", [None]) for each in applied)
 
     def _plain(self, schemas: Sequence[Node], read: Reader | None, kind: pa.DataType) -> Write:
@@ -109,10 +107,10 @@ class _Planner:
             raise v.mismatch(kind, " or ".join(types) or "a value of this JSON schema")
         if pa.types.is_struct(kind):
             return self._object(applied, read, kind)
-        if name not in (loop.OBJECT, loop.ARRAY):
+        if name not in (Kind.OBJECT, Kind.ARRAY):
             return _scalars
         item = read.item if isinstance(read, ArrayReader | MapReader) else None
-        if name == loop.ARRAY:
+        if name == Kind.ARRAY:
             own = [each["items"] for each in applied if "items" in each and "prefixItems" not in each]
             return _collection(b"[", self.value(own, item, kind.value_type), b"]")
         if not (v.is_text(kind.key_type) or pa.types.is_integer(kind.key_type)):

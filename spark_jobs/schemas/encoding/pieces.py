@@ -10,7 +10,7 @@ import numpy.typing as npt
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from odradek.spark_jobs.records.decode_loop import Int64s
+from odradek.spark_jobs.records.columns import Int64s
 from odradek.spark_jobs.schemas.columnar.arrays import Mask
 
 Pieces = list[Any]

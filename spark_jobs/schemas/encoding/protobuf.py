@@ -19,7 +19,7 @@ from odradek.schemas.json_schema.digits import finite_number, text_of
 from odradek.schemas.protobuf.schema import chosen_message, compile_schema, message_paths
 from odradek.schemas.protobuf.values import serialized
 from odradek.schemas.registry.client import Schema
-from odradek.spark_jobs.records.decode_loop import Int64s
+from odradek.spark_jobs.records.columns import Int64s
 from odradek.spark_jobs.schemas.columnar.arrays import valid_of
 from odradek.spark_jobs.schemas.encoding import pieces as p
 from odradek.spark_jobs.schemas.encoding import values as v

@@ -15,7 +15,7 @@ import pyarrow.compute as pc
 
 from odradek.schemas.decimals import MAX_PRECISION
 from odradek.schemas.exact import to_decimal
-from odradek.spark_jobs.records.decode_loop import Int64s
+from odradek.spark_jobs.records.columns import Int64s
 from odradek.spark_jobs.schemas.columnar.arrays import MISFITS, Mask, valid_of
 from odradek.spark_jobs.schemas.encoding.pieces import BINARY, Pieces, grouped, words
 from odradek.spark_jobs.schemas.shapes import FieldError

@@ -10,6 +10,7 @@ import contextlib
 import functools
 import json
 from collections.abc import Callable, Iterable
+from enum import Enum
 from typing import Any
 
 import pyarrow as pa
@@ -19,35 +20,46 @@ from odradek.schemas.json_schema.costs import linear
 from odradek.schemas.json_schema.nodes import NOTHING, Node
 from odradek.schemas.json_schema.patterns import python_pattern
 from odradek.spark_jobs.schemas.columnar import arrays
-from odradek.spark_jobs.schemas.json_schema import loop
+
+
+class Kind(Enum):
+    """A kind of JSON value, with its column in `nodes.Node`."""
+
+    NULL = "if_null"
+    BOOLEAN = "if_boolean"
+    INTEGER = "if_integer"
+    FLOAT = "if_float"
+    STRING = "if_string"
+    ARRAY = "if_array"
+    OBJECT = "if_object"
+
 
 _TYPES = {
-    loop.NULL: {"null"},
-    loop.BOOLEAN: {"boolean"},
-    loop.INTEGER: {"integer", "number"},
-    loop.FLOAT: {"integer", "number"},  # 1.0 is an integer
-    loop.STRING: {"string"},
-    loop.ARRAY: {"array"},
-    loop.OBJECT: {"object"},
+    Kind.NULL: {"null"},
+    Kind.BOOLEAN: {"boolean"},
+    Kind.INTEGER: {"integer", "number"},
+    Kind.FLOAT: {"integer", "number"},  # 1.0 is an integer
+    Kind.STRING: {"string"},
+    Kind.ARRAY: {"array"},
+    Kind.OBJECT: {"object"},
 }
-KINDS = tuple(_TYPES)
 _BOUNDS = {"minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum"}
 _LENGTHS = {"minLength", "maxLength"}
 IN_LOOP = {
-    loop.ARRAY: {"items", "minItems", "maxItems"},
-    loop.OBJECT: {"properties", "required", "additionalProperties"},
+    Kind.ARRAY: {"items", "minItems", "maxItems"},
+    Kind.OBJECT: {"properties", "required", "additionalProperties"},
 }
 _OF_KIND = {
-    loop.INTEGER: {*_BOUNDS, "multipleOf"},
-    loop.FLOAT: {*_BOUNDS, "multipleOf"},
-    loop.STRING: {*_LENGTHS, "pattern", "format"},
-    loop.ARRAY: {*IN_LOOP[loop.ARRAY], "prefixItems", "uniqueItems", "contains"},
-    loop.OBJECT: {*IN_LOOP[loop.OBJECT], "patternProperties", "propertyNames", "minProperties", "maxProperties"},
+    Kind.INTEGER: {*_BOUNDS, "multipleOf"},
+    Kind.FLOAT: {*_BOUNDS, "multipleOf"},
+    Kind.STRING: {*_LENGTHS, "pattern", "format"},
+    Kind.ARRAY: {*IN_LOOP[Kind.ARRAY], "prefixItems", "uniqueItems", "contains"},
+    Kind.OBJECT: {*IN_LOOP[Kind.OBJECT], "patternProperties", "propertyNames", "minProperties", "maxProperties"},
 }
 _OF_SOME_KIND = {keyword for each in _OF_KIND.values() for keyword in each}
 
 
-def keywords(schema: Node, kind: int) -> set[str]:
+def keywords(schema: Node, kind: Kind) -> set[str]:
     """The schema's own assertions, other than its type, that may concern a value of this kind."""
     return schema.keys() - {"type", "allOf"} - (_OF_SOME_KIND - _OF_KIND.get(kind, set()))
 
@@ -64,9 +76,9 @@ class Checks:
 
     def __init__(self, compile: Callable[[Node], Callable[[Any], Any]]) -> None:
         self._compile = compile
-        self._applied: dict[tuple[int, int], list[Node] | None] = {}
+        self._applied: dict[tuple[int, Kind], list[Node] | None] = {}
 
-    def applied(self, schemas: Iterable[Node], kind: int) -> list[Node] | None:
+    def applied(self, schemas: Iterable[Node], kind: Kind) -> list[Node] | None:
         """The schemas whose `keywords` a value of this kind must meet to meet all of these; None if it cannot."""
         found: dict[int, Node] = {}
         for schema in schemas:
@@ -77,7 +89,7 @@ class Checks:
             found |= {id(each): each for each in parts}
         return list(found.values())
 
-    def _parts(self, schema: Node, kind: int) -> list[Node] | None:
+    def _parts(self, schema: Node, kind: Kind) -> list[Node] | None:
         if schema == NOTHING or _TYPES[kind].isdisjoint(schema.get("type", _TYPES[kind])):
             return None
         if schema.keys() in ({"anyOf"}, {"oneOf"}):
@@ -87,9 +99,9 @@ class Checks:
         members = self.applied(schema.get("allOf", ()), kind)
         return None if members is None else [schema, *members]
 
-    def of_values(self, schema: Node, kind: int) -> Callable[[pa.Array], None]:
+    def of_values(self, schema: Node, kind: Kind) -> Callable[[pa.Array], None]:
         """Refuses the integers, floats or strings that break the schema."""
-        pattern = linear(python_pattern(schema["pattern"])) if kind == loop.STRING and "pattern" in schema else None
+        pattern = linear(python_pattern(schema["pattern"])) if kind == Kind.STRING and "pattern" in schema else None
         if pattern is not None:
             schema = {keyword: each for keyword, each in schema.items() if keyword != "pattern"}
         validate, own = self._validator(schema), keywords(schema, kind)
@@ -97,10 +109,10 @@ class Checks:
 
         def check_rest(values: pa.Array) -> None:
             if is_interval and values.null_count < len(values):
-                sizes = pc.utf8_length(values) if kind == loop.STRING else values
+                sizes = pc.utf8_length(values) if kind == Kind.STRING else values
                 with contextlib.suppress(*arrays.MISFITS):  # if the extremes are valid, all are
                     for each in pc.min_max(sizes).as_py().values():
-                        validate("x" * each if kind == loop.STRING else each)
+                        validate("x" * each if kind == Kind.STRING else each)
                     return
             arrays.each_value(values, validate, None)
 

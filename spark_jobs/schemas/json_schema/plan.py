@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
@@ -13,21 +14,20 @@ import pyarrow.compute as pc
 from odradek.schemas.json_schema.digits import parse_with_digits
 from odradek.schemas.json_schema.nodes import Node
 from odradek.spark_jobs.schemas.columnar import arrays
-from odradek.spark_jobs.schemas.columnar.cells import CHILD, REFUSED
-from odradek.spark_jobs.schemas.columnar.program import RECORDS, UNKEPT, Build, Cells, Nodes, NoProgramError, Program
-from odradek.spark_jobs.schemas.json_schema import loop
-from odradek.spark_jobs.schemas.json_schema.checks import IN_LOOP, KINDS, Checks, keywords
+from odradek.spark_jobs.schemas.columnar.nodes import RECORDS, REFUSED, UNKEPT, UNLIMITED, Nodes, NoProgramError
+from odradek.spark_jobs.schemas.columnar.payload_loops import JsonLoop
+from odradek.spark_jobs.schemas.columnar.program import Build, Cells, Program
+from odradek.spark_jobs.schemas.json_schema.checks import IN_LOOP, Checks, Kind, keywords
 from odradek.spark_jobs.schemas.json_schema.readers import ArrayReader, MapReader, Reader, RecordReader
 from odradek.spark_jobs.schemas.json_schema.shapes import UNSIGNED, as_text
 
 _SCALARS = {
-    pa.string(): (loop.STRING,),
-    pa.int64(): (loop.INTEGER,),
-    UNSIGNED: (loop.INTEGER,),
-    pa.float64(): (loop.INTEGER, loop.FLOAT),
-    pa.bool_(): (loop.BOOLEAN,),
+    pa.string(): (Kind.STRING,),
+    pa.int64(): (Kind.INTEGER,),
+    UNSIGNED: (Kind.INTEGER,),
+    pa.float64(): (Kind.INTEGER, Kind.FLOAT),
+    pa.bool_(): (Kind.BOOLEAN,),
 }
-_UNLIMITED = 2**62
 
 
 class Target(NamedTuple):
@@ -37,10 +37,10 @@ class Target(NamedTuple):
     read: Reader
 
     @property
-    def kinds(self) -> Sequence[int]:
+    def kinds(self) -> Sequence[Kind]:
         """The kinds of value, other than null, that its column is built from. None are if it is JSON text."""
         if isinstance(self.read, RecordReader | MapReader | ArrayReader):
-            return (loop.ARRAY,) if isinstance(self.read, ArrayReader) else (loop.OBJECT,)
+            return (Kind.ARRAY,) if isinstance(self.read, ArrayReader) else (Kind.OBJECT,)
         return () if self.read is as_text else _SCALARS[self.type]
 
 
@@ -50,7 +50,7 @@ def json_program(root: Node, compile: Callable[[Node], Callable[[Any], Any]], ta
     Without a target it only validates.
     """
     return Program.planned(
-        loop.read_json, lambda nodes: _Planner(nodes, Checks(compile)).value([root], target, RECORDS), has_scratch=True
+        JsonLoop, lambda nodes: _Planner(nodes, Checks(compile)).value([root], target, RECORDS), has_scratch=True
     )
 
 
@@ -61,29 +61,29 @@ class _Planner:
         self._nodes, self._checks = nodes, checks
         self._within: list[int] = []
         self._any = nodes.add(0, UNKEPT)
-        self._unchecked = dict.fromkeys(KINDS, 0)
-        self._unchecked[loop.ARRAY] = nodes.add(0, UNKEPT, {CHILD: self._any, loop.MOST: _UNLIMITED})
-        self._unchecked[loop.OBJECT] = nodes.add(0, UNKEPT, {loop.OTHERS: self._any})
-        nodes.set(self._any, self._unchecked)
+        self._unchecked = dict.fromkeys(Kind, 0)
+        self._unchecked[Kind.ARRAY] = nodes.add(0, UNKEPT, child=self._any, most=UNLIMITED)
+        self._unchecked[Kind.OBJECT] = nodes.add(0, UNKEPT, others=self._any)
+        nodes.set(self._any, **{kind.value: part for kind, part in self._unchecked.items()})
 
     def value(self, schemas: Sequence[Node], target: Target | None, scope: int) -> tuple[int, Build]:
         """A value that must meet all `schemas`."""
         node = self._nodes.add(0, scope)
         wanted = () if target is None else target.kinds
-        builds: dict[int, Build] = {}
-        for kind in KINDS:
+        builds: dict[Kind, Build] = {}
+        for kind in Kind:
             applied = self._checks.applied(schemas, kind)
-            is_whole = kind == loop.FLOAT and any(
+            is_whole = kind == Kind.FLOAT and any(
                 "number" not in each.get("type", ["number"]) for each in applied or ()
             )
-            if applied is None or is_whole or (wanted and kind not in (loop.NULL, *wanted)):
+            if applied is None or is_whole or (wanted and kind not in (Kind.NULL, *wanted)):
                 part = REFUSED
             elif (applied := [each for each in applied if keywords(each, kind)]) or kind in wanted:
                 part = self._nodes.add(0, scope)
                 builds[kind] = self._part(node, part, kind, applied, target if kind in wanted else None)
             else:
                 part = self._unchecked[kind]
-            self._nodes.set(node, {kind: part})
+            self._nodes.set(node, **{kind.value: part})
 
         def build(cells: Cells) -> pa.Array:
             built = dict(zip(builds, arrays.each_built(builds.values(), cells), strict=True))
@@ -96,9 +96,9 @@ class _Planner:
 
         return node, build
 
-    def _part(self, node: int, part: int, kind: int, schemas: list[Node], target: Target | None) -> Build:
+    def _part(self, node: int, part: int, kind: Kind, schemas: list[Node], target: Target | None) -> Build:
         """The values of one kind that `node` has."""
-        if kind in (loop.INTEGER, loop.FLOAT, loop.STRING):
+        if kind in (Kind.INTEGER, Kind.FLOAT, Kind.STRING):
             return _scalars(part, kind, [self._checks.of_values(each, kind) for each in schemas])
         in_loop = IN_LOOP.get(kind, set())
         if target is not None and isinstance(target.read, MapReader):  # all its entries must be undeclared ones
@@ -107,7 +107,7 @@ class _Planner:
         checks = [self._checks.of_texts(each) for each in schemas if not any(each is other for other in own)]
         self._within += map(id, own)
         if kind in IN_LOOP:
-            build = (self._array if kind == loop.ARRAY else self._object)(part, own, target)
+            build = (self._array if kind == Kind.ARRAY else self._object)(part, own, target)
         else:
             build = _scalars(part, kind, [])
         del self._within[len(self._within) - len(own) :]
@@ -122,8 +122,8 @@ class _Planner:
     def _array(self, node: int, schemas: list[Node], target: Target | None) -> Build:
         item, build = self.value([each["items"] for each in schemas if "items" in each], _item_of(target), node)
         least = max((each.get("minItems", 0) for each in schemas), default=0)
-        most = min((each.get("maxItems", _UNLIMITED) for each in schemas), default=_UNLIMITED)
-        self._nodes.set(node, {CHILD: item, loop.LEAST: least, loop.MOST: most})
+        most = min((each.get("maxItems", UNLIMITED) for each in schemas), default=UNLIMITED)
+        self._nodes.set(node, child=item, least=least, most=most)
         if target is None:
             return lambda cells: arrays.within(cells.offsets(node), lambda: build(cells))
         return lambda cells: cells.collection(node, target.type, [build])
@@ -132,10 +132,10 @@ class _Planner:
         undeclared = [each["additionalProperties"] for each in schemas if "additionalProperties" in each]
         if target is not None and isinstance(target.read, MapReader):
             key, (item, build) = self._nodes.add(0, node), self.value(undeclared, _item_of(target), node)
-            self._nodes.set(node, {loop.KEY: key, loop.OTHERS: item})
+            self._nodes.set(node, key=key, others=item)
             return lambda cells: cells.collection(node, target.type, [lambda _: cells.binary(key, pa.string()), build])
         others, check_others = self.value(undeclared, None, node) if undeclared else (self._any, None)
-        self._nodes.set(node, {loop.OTHERS: others})
+        self._nodes.set(node, others=others)
         fields = target.read.fields if target is not None and isinstance(target.read, RecordReader) else []
         properties = self._properties(node, schemas, fields)
 
@@ -165,11 +165,13 @@ class _Planner:
             except UnicodeEncodeError:
                 raise NoProgramError from None
             end = len(self._nodes.names)
-            self._nodes.set(child, {loop.NAME_START: start, loop.NAME_END: end, loop.IS_REQUIRED: name in required})
+            self._nodes.names += f"{json.dumps(name, ensure_ascii=False)}:".encode()
+            self._nodes.set(child, name_start=start, name_end=end, label_end=len(self._nodes.names))
+            self._nodes.set(child, is_required=name in required)
             children[name] = child
             builds.append(build if target is None or default is None else _or(node, child, build, target, default))
         self._nodes.link(node, [children[name] for name in declared | children])
-        self._nodes.set(node, {loop.LEAST: len(required)})
+        self._nodes.set(node, least=len(required))
         return builds
 
 
@@ -180,13 +182,13 @@ def _item_of(target: Target | None) -> Target | None:
     return Target(target.type.item_type if pa.types.is_map(target.type) else target.type.value_type, target.read.item)
 
 
-def _scalars(node: int, kind: int, checks: Sequence[Callable[[pa.Array], None]]) -> Build:
+def _scalars(node: int, kind: Kind, checks: Sequence[Callable[[pa.Array], None]]) -> Build:
     def build(cells: Cells) -> pa.Array:
-        if kind in (loop.STRING, loop.FLOAT):
+        if kind in (Kind.STRING, Kind.FLOAT):
             values = cells.binary(node, pa.string())
-            values = values.cast(pa.float64()) if kind == loop.FLOAT else values
+            values = values.cast(pa.float64()) if kind == Kind.FLOAT else values
         else:
-            values = cells.numbers(node, pa.int64() if kind == loop.INTEGER else pa.bool_())
+            values = cells.numbers(node, pa.int64() if kind == Kind.INTEGER else pa.bool_())
         for check in checks:
             check(values)
         return values

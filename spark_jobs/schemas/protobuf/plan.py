@@ -8,22 +8,23 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
-from odradek.spark_jobs.records.decode_loop import Int64s
+from odradek.spark_jobs.records.columns import Int64s
 from odradek.spark_jobs.schemas.columnar import arrays
-from odradek.spark_jobs.schemas.columnar.cells import CHILD
-from odradek.spark_jobs.schemas.columnar.program import RECORDS, UNKEPT, Build, Cells, Nodes, NoProgramError, Program
-from odradek.spark_jobs.schemas.protobuf import loop
+from odradek.spark_jobs.schemas.columnar import nodes as ops
+from odradek.spark_jobs.schemas.columnar.nodes import RECORDS, UNKEPT, Nodes, NoProgramError
+from odradek.spark_jobs.schemas.columnar.payload_loops import ProtobufLoop
+from odradek.spark_jobs.schemas.columnar.program import Build, Cells, Program
 
 # By the numbers of `FieldDescriptorProto.Type`.
 _DOUBLE, _FLOAT, _UINT64, _FIXED64, _FIXED32, _STRING, _GROUP, _MESSAGE, _BYTES = 1, 2, 4, 6, 7, 9, 10, 11, 12
 _UINT32, _ENUM, _SFIXED32, _SFIXED64, _SINT32, _SINT64 = range(13, 19)
 _OPS = {
-    **dict.fromkeys((_DOUBLE, _FIXED64, _SFIXED64), loop.FIXED64),
-    **dict.fromkeys((_FLOAT, _FIXED32, _SFIXED32), loop.FIXED32),
-    _STRING: loop.STRING,
-    _BYTES: loop.BYTES,
-    _MESSAGE: loop.MESSAGE,
-    _GROUP: loop.GROUP,
+    **dict.fromkeys((_DOUBLE, _FIXED64, _SFIXED64), ops.FIXED64),
+    **dict.fromkeys((_FLOAT, _FIXED32, _SFIXED32), ops.FIXED32),
+    _STRING: ops.STRING,
+    _BYTES: ops.BYTES,
+    _MESSAGE: ops.RECORD,
+    _GROUP: ops.GROUP,
 }
 _FIRST_SECOND, _LAST_SECOND = -62_135_596_800, 253_402_300_799
 """Of the years 1 to 9999."""
@@ -38,10 +39,10 @@ def protobuf_program(
     values, and `wrappers` are read as what they wrap."""
 
     def plan(nodes: Nodes) -> tuple[int, Build]:
-        root = nodes.add(loop.MESSAGE, RECORDS)
+        root = nodes.add(ops.RECORD, RECORDS)
         return root, _Planner(nodes, converter, wrappers).struct(root, message, RECORDS, kind)
 
-    return Program.planned(loop.read_protobuf, plan, prefixes=paths)
+    return Program.planned(ProtobufLoop, plan, prefixes=paths)
 
 
 class _Planner:
@@ -58,7 +59,7 @@ class _Planner:
             raise NoProgramError
         is_entry = message.GetOptions().map_entry
         # A parser sets an entry with unknown fields aside, and parses the extensions that it knows.
-        self._nodes.set(node, {loop.IS_CLOSED: is_entry or bool(message.extension_ranges)})
+        self._nodes.set(node, is_closed=is_entry or bool(message.extension_ranges))
         oneofs = {each.name: self._nodes.add(0, scope) for each in message.oneofs if len(each.fields) > 1}
         children, builds = [], []
         for field, kind in zip(message.fields, kinds, strict=True):
@@ -69,16 +70,16 @@ class _Planner:
                 if field.is_required or (is_entry and field.has_presence):
                     build = _required(node, child, build)
             oneof = oneofs.get(field.containing_oneof.name, 0) if field.containing_oneof else 0
-            self._nodes.set(child, {loop.NUMBER: field.number, loop.ONEOF: oneof})
+            self._nodes.set(child, number=field.number, oneof=oneof)
             children.append(child)
             builds.append(build)
         self._nodes.link(node, children)
         return builds
 
     def _repeated(self, field: Any, scope: int, kind: pa.DataType) -> tuple[int, Build]:
-        node = self._nodes.add(loop.REPEATED, scope)
+        node = self._nodes.add(ops.REPEATED, scope)
         if pa.types.is_map(kind):
-            item = self._nodes.add(loop.MESSAGE, node)
+            item = self._nodes.add(ops.RECORD, node)
             parts = self._fields(item, field.message_type, node, [kind.key_type, kind.item_type])
         else:
             item, build = self._single(field, node, kind.value_type, is_optional=False)
@@ -88,7 +89,7 @@ class _Planner:
 
     def _single(self, field: Any, scope: int, kind: pa.DataType, *, is_optional: bool) -> tuple[int, Build]:
         """An absent value is null if `is_optional`, and otherwise zero or empty."""
-        node = self._nodes.add(_OPS.get(field.type, loop.VARINT), scope)
+        node = self._nodes.add(_OPS.get(field.type, ops.VARINT), scope)
         if field.message_type is not None:
             return node, self._message(node, field, scope, kind)
         names = self._names(field) if field.type == _ENUM else None
@@ -127,7 +128,7 @@ class _Planner:
             (build,) = self._fields(node, message, scope, [kind])
             wrapper = pa.struct([("value", kind)])
             return lambda cells: arrays.assembled(wrapper, cells.written(node), children=[build(cells)]).flatten()[0]
-        self._nodes.set(node, {CHILD: self._unkept_fields(message)})
+        self._nodes.set(node, child=self._unkept_fields(message))
         parse, convert = _parser(message), self._converter(field)
         return lambda cells: arrays.each_value(cells.binary(node, pa.binary()), lambda data: convert(parse(data)), kind)
 
@@ -137,11 +138,11 @@ class _Planner:
             raise NoProgramError
         if message.full_name not in self._unkept:
             inner = [each for each in message.fields if each.message_type is not None]
-            children = [self._nodes.add(loop.MESSAGE, UNKEPT, {loop.NUMBER: each.number}) for each in inner]
+            children = [self._nodes.add(ops.RECORD, UNKEPT, number=each.number) for each in inner]
             self._nodes.link(self._nodes.add(0, UNKEPT), children)
             self._unkept[message.full_name] = children[0] if children else 0
             for child, each in zip(children, inner, strict=True):
-                self._nodes.set(child, {CHILD: self._unkept_fields(each.message_type)})
+                self._nodes.set(child, child=self._unkept_fields(each.message_type))
         return self._unkept[message.full_name]
 
 
@@ -177,7 +178,7 @@ def _numbers(kind: int, bits: Int64s) -> Any:
 
 def _timestamps(node: int, *parts: Build, kind: pa.DataType) -> Build:
     def build(cells: Cells) -> pa.Array:
-        seconds, nanos = (each(cells).to_numpy() for each in parts)
+        seconds, nanos = (arrays.integers_of(each(cells)) for each in parts)
         arrays.refuse((seconds < _FIRST_SECOND) | (seconds > _LAST_SECOND) | (nanos < 0) | (nanos >= 10**9))
         return arrays.numbers(kind, cells.written(node), seconds * 10**6 + nanos // 1000)
 

@@ -19,7 +19,7 @@ import pyarrow.compute as pc
 from odradek.schemas.exact import json_double
 from odradek.schemas.json_schema.digits import parse_with_digits
 from odradek.spark_jobs.schemas.columnar import arrays
-from odradek.spark_jobs.schemas.columnar.program import NoProgramError
+from odradek.spark_jobs.schemas.columnar.nodes import NoProgramError
 from odradek.spark_jobs.schemas.json_schema.shapes import as_text
 from odradek.spark_jobs.schemas.shapes import ARRAY, MAP, RECORD, SCALAR, Branch, Shape
 from odradek.spark_jobs.tables.columns.layout import ITEM

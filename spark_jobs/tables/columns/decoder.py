@@ -10,7 +10,8 @@ import pyarrow as pa
 
 from odradek.schemas.errors import RecordError, UnsupportedSchemaError
 from odradek.schemas.registry.client import Schema
-from odradek.spark_jobs.schemas.columnar.program import NoProgramError, Program
+from odradek.spark_jobs.schemas.columnar.nodes import NoProgramError
+from odradek.spark_jobs.schemas.columnar.program import Program
 from odradek.spark_jobs.schemas.decoders import Decoder
 from odradek.spark_jobs.schemas.decoding import Decode
 from odradek.spark_jobs.schemas.json_schema.decoder import JsonDecoder

@@ -1,4 +1,4 @@
-"""The runbook's removal of a replica that was reassigned while its broker was down."""
+"""Finds the replicas that were reassigned while their broker was down."""
 
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -24,11 +24,11 @@ def leftovers(cluster, topic):
     return found
 
 
-def remove_leftovers(cluster, topic):
-    """Add each such broker to the partition and remove it again. Returns the number of leftover directories."""
-    found = leftovers(cluster, topic)
-    for number, holders in found.items():
-        _, replicas, _ = partitions_of(cluster.brokers[0], topic)[number]
-        cluster.reassign(topic, number, sorted(replicas | holders))
-        cluster.reassign(topic, number, sorted(replicas))
-    return sum(map(len, found.values()))
+def remove_kept(cluster, topic):
+    """Remove the leftovers with records that the leader lacks: add their broker to the partition, and remove it."""
+    for number, holders in leftovers(cluster, topic).items():
+        warning = f"{topic}-{number} stays: the leader lacks some of its records"
+        if kept := {each for each in holders if warning in cluster.brokers[each].log_file.read_text(errors="replace")}:
+            _, replicas, _ = partitions_of(cluster.brokers[0], topic)[number]
+            cluster.reassign(topic, number, sorted(replicas | kept))
+            cluster.reassign(topic, number, sorted(replicas))

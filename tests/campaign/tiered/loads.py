@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Collection
-from pathlib import Path
 
 from tests.campaign.tiered.faults import TOPICS
 from tests.support.cluster import CLOCK, Cluster
@@ -48,28 +46,15 @@ class DiskWatch:
         self.peak = 0
         self._cluster = cluster
         self._due_ms = 0
-        self.begin_round()
-
-    def begin_round(self) -> None:
-        self._present = {each.broker_id: each.process for each in self._cluster.brokers}
-
-    @property
-    def present(self) -> set[int]:
-        """The brokers that were neither restarted nor paused in this round."""
-        return set(self._present)
 
     def look(self) -> None:
-        running = self._cluster.running
-        self._present = {
-            each.broker_id: each.process for each in running if self._present.get(each.broker_id) is each.process
-        }
         if CLOCK.monotonic_ms() >= self._due_ms:
             self._due_ms = CLOCK.monotonic_ms() + 500
             self.largest()
 
-    def largest(self, except_for: Collection[Path] = ()) -> int:
+    def largest(self) -> int:
         folders = [each for b in self._cluster.brokers for topic in TOPICS for each in b.data.glob(f"{topic}-*")]
-        largest = max((_segment_bytes(each) for each in folders if each not in except_for), default=0)
+        largest = max((_segment_bytes(each) for each in folders), default=0)
         self.peak = max(self.peak, largest)
         return largest
 

@@ -21,7 +21,7 @@ from tests.campaign.checker import Acknowledged, Found, History, check
 from tests.campaign.run import SETTINGS
 from tests.campaign.tiered import loads
 from tests.campaign.tiered.faults import ROUND_S, TOPICS, URL, TieredFaults, store_options
-from tests.campaign.tiered.leftovers import leftovers, remove_leftovers
+from tests.campaign.tiered.leftovers import leftovers, remove_kept
 from tests.campaign.workloads import BANK, INTERVAL_S, LIBRDKAFKA, ONCE, PARTITIONS, Bank, committed_legs
 from tests.campaign.zookeeper import ZooKeeper
 from tests.spark.conftest import local_session
@@ -90,19 +90,16 @@ class Run:
         self._check_clients(queue, seen)
 
     def _check_disks(self) -> None:
-        """Before any repair: retention works, and only brokers that were away have missed the removal of a replica."""
+        """Retention works, and the brokers that were away delete the replicas that have moved meanwhile."""
         cluster, disks = self.cluster, self.disks
 
-        def left_on(brokers: set[int]) -> list[Path]:
-            found = ((topic, *each) for topic in TOPICS for each in leftovers(cluster, topic).items())
-            return [cluster.brokers[at].data / f"{t}-{n}" for t, n, holders in found for at in holders & brokers]
+        def left() -> dict[str, dict[int, set[int]]]:
+            for topic in TOPICS:
+                remove_kept(cluster, topic)  # a killed leader can have records that nobody has fetched
+            return {topic: found for topic in TOPICS if (found := leftovers(cluster, topic))}
 
-        present, absent = disks.present, set(range(BROKERS)) - disks.present
-        eventually(lambda: not left_on(present), lambda: f"the removal of {left_on(present)}", PATIENCE_S)
-        eventually(lambda: disks.largest(left_on(absent)) <= loads.SETTLED_LIMIT, "local retention", PATIENCE_S)
-        self.counts["leftover replicas"] += sum(remove_leftovers(cluster, topic) for topic in TOPICS)
-        eventually(lambda: disks.largest() <= loads.SETTLED_LIMIT, "the removal of the leftovers", PATIENCE_S)
-        disks.begin_round()
+        eventually(lambda: not left(), lambda: f"the removal of {left()}", PATIENCE_S)
+        eventually(lambda: disks.largest() <= loads.SETTLED_LIMIT, "local retention", PATIENCE_S)
 
     def _replace_passing_topic(self) -> None:
         """A topic with objects in the store, which an order deletes during the faults."""

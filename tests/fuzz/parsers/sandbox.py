@@ -36,7 +36,7 @@ class Sandbox:
                 stdout=subprocess.PIPE,
                 cwd=Path(__file__).parents[3],
                 # Arrow's default allocator reserves more address space than the cap.
-                env={**os.environ, "ODRADEK_CHECK_BOUNDS": "1", "ARROW_DEFAULT_MEMORY_POOL": "system"},
+                env={**os.environ, "ARROW_DEFAULT_MEMORY_POOL": "system"},
             )
         pickle.dump((function, data, errors, cpu_seconds), self._child.stdin)
         self._child.stdin.flush()

@@ -16,7 +16,6 @@ from odradek.schemas.framing import FrameError, message_path
 from odradek.schemas.identity import Guid
 from odradek.spark_jobs.records.columns import HEADERS_TYPE
 from odradek.spark_jobs.records.decoder import Decoder
-from odradek.spark_jobs.records.encode_loop import hash_keys
 from odradek.spark_jobs.records.encoder import Columns, Headers, Slices, encode_batches
 from odradek.spark_jobs.schemas.framing import frames_of
 from tests.fuzz.parsers import stored
@@ -92,9 +91,7 @@ def encode(data):
     for batch in encode_batches(columns, np.array(chosen, np.int64), limit, 0):
         batch.stamp(-1, -1, -1)
         found += [(r.timestamp, r.key, r.value, r.headers) for r in MemoryRecords(bytes(batch.data)).next_batch()]
-    hashes = np.empty(len(table), np.int64)
-    hash_keys(columns.keys.data, columns.keys.edges, hashes)
-    return found, hashes.tolist()
+    return found, columns.keys.hashes().tolist()
 
 
 def expected_rows(data):

@@ -9,9 +9,9 @@ from odradek.log.files.checkpoint import OffsetCheckpoint
 from odradek.log.producers.snapshot import decode_snapshot
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.checksum import crc32c
+from odradek.log.records.core import Reader
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import iter_keys, iter_records, record_bytes
-from odradek.log.records.scan.summary import walk_records
 
 NOW = 1_700_000_000_000
 
@@ -77,8 +77,13 @@ def read_records(data):
 
 def validate(data):
     entry = RecordBatch(data)
-    found = walk_records(record_bytes(entry), entry.record_count)
-    return tuple(found)
+    reader, deltas, in_sequence, null_keys = Reader(record_bytes(entry)), [], True, False
+    reader.begin(0, reader.end, entry.record_count)
+    while reader.next():
+        deltas.append(reader.timestamp_delta)
+        in_sequence &= reader.offset_delta == reader.index
+        null_keys |= reader.key_size < 0
+    return max(deltas, default=0), min(deltas, default=0), in_sequence, null_keys
 
 
 def snapshot(draw):

@@ -3,7 +3,6 @@
 import importlib
 import pkgutil
 
-from odradek.broker.requests.produce.outline import has_more_than
 from odradek.controller.zk.embedded.protocol import codes, decoding, records
 from odradek.controller.zk.embedded.protocol.jute import Reader
 from odradek.network.protocol import messages
@@ -11,6 +10,7 @@ from odradek.network.protocol.api import API
 from odradek.network.protocol.header import decode_request_header
 from odradek.network.protocol.message import StoredPayload
 from odradek.network.protocol.messages.consumer_group_member_metadata_value import ClassicMemberMetadata
+from tests.support.rows import decode_both
 from tests.support.versions import versions_without_kafka4
 
 for _module in pkgutil.iter_modules(messages.__path__):
@@ -26,12 +26,9 @@ _TAGS_OF_KAFKA_4 = {
     "previous_producer_id",
     "next_producer_id",
     "client_transaction_version",
+    "topic_id",
 }
-# Kafka 3.9 passes these through as unknown tags, so it is no reference for their values.
-_UNKNOWN_TAGS = _TAGS_OF_KAFKA_4 | {"include_tiers", "remote_store", "remote_size", "upload_lag"}
-_UNKNOWN_TAGS |= {"remote_problem", "upload_lag_ms", "include_damage", "start_scrub", "damage"}
-_UNKNOWN_TAGS |= {"scrub_age_ms", "scrub_pending", "scrub_unchecked", "scrub_started_ms", "scrub_has_completed"}
-_UNKNOWN_TAGS |= {"include_file_systems", "file_system", "deleting_bytes"}
+_FIRST_OWN_TAG = 10_000
 _LAYOUTS_OF_KAFKA_4 = ("ConsumerGroupRegularExpression", "ConsumerGroupMetadataValue", "Share")
 PAYLOADS = [
     cls
@@ -47,8 +44,13 @@ def _tags(draw, tags):
     return draw.varint(len(tags)) + b"".join(draw.varint(tag) + draw.varint(len(body)) + body for tag, body in tags)
 
 
+def _is_unknown_tag(field):
+    """Kafka 3.9 passes such a field through, so it is no reference for its value."""
+    return field.tag is not None and (field.tag >= _FIRST_OWN_TAG or field.name in _TAGS_OF_KAFKA_4)
+
+
 def _struct(draw, cls, version, flexible):
-    known = [each for each in cls.FIELDS if version in each.versions and each.name not in _UNKNOWN_TAGS]
+    known = [each for each in cls.FIELDS if version in each.versions and not _is_unknown_tag(each)]
     fields = [(each.tag, _value(draw, each, version, flexible)) for each in known]
     tagged = [(tag, body) for tag, body in fields if tag is not None and draw.pick(True, False)]
     return b"".join(body for tag, body in fields if tag is None) + (_tags(draw, tagged) if flexible else b"")
@@ -89,13 +91,9 @@ def _split(data):
 
 
 def read_message(data):
-    """Where the message ends, and the message encoded again."""
+    """Where the message ends, and the message encoded again. Its flat rows must agree with it."""
     name, version, body = _split(data)
-    found, end = _BY_NAME[name].decode_from(body, 0, version)
-    if name == "ProduceRequest":
-        count = sum(1 + len(topic.partition_data) for topic in found.topic_data)
-        assert has_more_than(count - 1, memoryview(body), version)
-        assert not has_more_than(len(body), memoryview(body), version)
+    found, end = decode_both(_BY_NAME[name], body, version)
     if getattr(found, "classic_member_metadata", None) == ClassicMemberMetadata():
         found.classic_member_metadata = None  # Kafka omits the empty struct, we omit null
     return end, found.encode(version)

@@ -26,7 +26,8 @@ TOKENS = [_TOKEN, _TOKEN | {"version": 2}, _TOKEN | {"owner": "User%3ACN%3D%C3%A
 
 
 def acl_change(draw):
-    return draw.sentence([draw.pick("TOPIC", "Group", "TRANSACTIONAL_ID"), ":", draw.pick("a", "a:b", "*")], " :_é")
+    kind = draw.pick("TOPIC", "Group", "TRANSACTIONAL_ID", "Queue")
+    return draw.sentence([kind, ":", draw.pick("a", "a:b", "*")], " :_é")
 
 
 def _name(partition):

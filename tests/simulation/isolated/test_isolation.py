@@ -4,6 +4,7 @@ import pytest
 
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.leader import isolation
+from odradek.broker.requests import parking
 from odradek.broker.requests.fetch.readers import ClientReader
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.machine_tags import Machine
@@ -65,7 +66,7 @@ def test_an_isolated_broker_says_so_once_and_appends_no_held_write(site):
 
 
 def test_a_write_without_room_closes_its_connection_at_once(site):
-    site.patch(isolation, "MAX_HELD_BYTES", 1)
+    site.patch(parking, "MAX_BYTES", 1)
     site.cut_off(1)
     site.pause(2_100)
     held, late = site.write(b"held"), site.write(b"late")

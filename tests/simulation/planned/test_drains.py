@@ -2,16 +2,17 @@
 
 import logging
 from collections import Counter
+from dataclasses import replace
 from functools import partial
 
 import pytest
 
-from odradek.broker.api import leader_and_isr
+from odradek.broker.api import leader_and_isr, produce
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.replication.leader import drains
 from odradek.broker.replication.replica.state import Drain
-from odradek.broker.requests.produce import appending, turn
+from odradek.broker.requests.contract import LOOP
 from odradek.controller.channel.manager import BrokerChannel
 from odradek.controller.events import portions
 from odradek.controller.events.drains import Drains
@@ -392,12 +393,13 @@ def test_a_drain_refuses_nothing(site):
     assert site.served() == [b"acks=0", b"unheld"]
 
 
-@pytest.mark.parametrize("path", [turn, appending], ids=["event loop", "handler"])
-def test_a_write_that_was_admitted_before_the_drain_reaches_the_successor(site, path):
+@pytest.mark.parametrize("is_costly", [False, True], ids=["event loop", "handler"])
+def test_a_write_that_was_admitted_before_the_drain_reaches_the_successor(site, is_costly):
     """The event loop stands still with its write, so the drain is ordered first, and a handler is slow to begin it."""
-    if path is appending:
-        site.patch(turn, "_REQUEST_BYTES", 0)
-    site.delay(path, "append", 300)
+    if is_costly:
+        admit, nothing = produce.admit, replace(LOOP, produce_bytes=0)
+        site.patch(produce, "admit", lambda *given: admit(*[nothing if each is LOOP else each for each in given]))
+    site.delay(produce, "append", 300)
     site.delay(leader_and_isr, "_take_plan", 100, lambda call, _: call.broker.broker_id == 1)
     order = site.order_election()
     site.pause(50)

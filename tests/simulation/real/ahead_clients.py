@@ -6,7 +6,7 @@ from collections import Counter
 from random import Random
 from typing import Any, NamedTuple
 
-from odradek.broker.requests.produce.turn import _BATCH_BYTES
+from odradek.broker.requests.contract import LOOP
 from odradek.log.producers.entry import NUM_BATCHES_TO_RETAIN
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import Record
@@ -40,7 +40,7 @@ BURSTS = (2, 3, 4, 6, 6, 9, 12, 40)
 PAUSE_MS = (1, 700)
 TIMEOUTS_MS = (5, 300, *[2_000] * 10)
 """With a short one, a request fails while earlier ones still wait."""
-COSTLY_KEY = bytes(_BATCH_BYTES + 1)
+COSTLY_KEY = bytes(LOOP.batch_bytes + 1)
 """The event loop leaves a batch to the handler pool if it decompresses to this much."""
 
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from odradek.broker.coordinators.groups.group_offsets import GroupOffsets
-from odradek.broker.requests.produce import waiting
-from odradek.broker.requests.produce.turn import ProduceGroups
+from odradek.broker.requests.dispatcher import Dispatcher
+from odradek.broker.requests.produce import appending
+from odradek.network.protocol.api import ApiKey
 from odradek.network.server.connections.flow import Flow
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations, Patch
@@ -28,15 +29,15 @@ def responses_leave_when_they_are_ready(patch: Patch) -> None:
 
 @mutation(Invariant.IDEMPOTENCE)
 def a_write_in_the_handler_pool_is_overtaken(patch: Patch) -> None:
-    real = ProduceGroups.handle
+    real = Dispatcher._dispatch
 
-    def handle(self: ProduceGroups, requests: Any) -> Any:
-        declined = real(self, requests)
-        for request in declined:
+    def dispatch(self: Dispatcher, budget: Any, requests: Any) -> Any:
+        costly = real(self, budget, requests)
+        for request in costly if requests[0].header.api_key == ApiKey.PRODUCE else ():
             request.read_on(2, lambda: None)
-        return declined
+        return costly
 
-    patch.setattr(ProduceGroups, "handle", handle)
+    patch.setattr(Dispatcher, "_dispatch", dispatch)
 
 
 @mutation(Invariant.COMMITTED_OFFSETS)
@@ -57,7 +58,7 @@ def an_earlier_commit_ends_the_later_ones(patch: Patch) -> None:
 
 @mutation(Invariant.READ_AHEAD)
 def more_batches_wait_than_a_retry_finds(patch: Patch) -> None:
-    patch.setattr(waiting, "NUM_BATCHES_TO_RETAIN", waiting.NUM_BATCHES_TO_RETAIN + 1)
+    patch.setattr(appending, "NUM_BATCHES_TO_RETAIN", appending.NUM_BATCHES_TO_RETAIN + 1)
 
 
 @mutation(Invariant.READ_AHEAD)

@@ -7,10 +7,9 @@ from typing import Any
 
 from odradek.broker.coordinators.groups.records.commit_series import CommitSeries
 from odradek.broker.coordinators.groups.records.offset_batches import offsets_batch
-from odradek.broker.requests.offset_commit.decisions import Decisions
+from odradek.broker.requests.kept.decisions import Decisions
+from odradek.broker.requests.kept.routes import Routes
 from odradek.broker.requests.offset_commit.storing import Commits
-from odradek.broker.requests.offset_commit.wire import from_message, parse_commit
-from odradek.broker.requests.produce.routes import Routes
 from odradek.log.partition import leader_appends
 from odradek.network.protocol.uuids import ZERO_UUID
 from tests.simulation.invariants import Invariant
@@ -40,21 +39,28 @@ class KeptDecisions:
         self._watch_commits(cluster)
 
     def _watch_commits(self, cluster: Cluster) -> None:
-        current, repeat, batch = Decisions.current, Commits.repeat, CommitSeries.batch
+        current, add, batch = Decisions.current, Commits.add, CommitSeries.batch
 
         def checked_decisions(decisions: Decisions) -> Decisions:
             found = current(decisions)
             self._stale += stale_decisions(found)
             return found
 
-        def checked_repeat(commits: Commits, call: Any, decision: Any, numbers: Any) -> None:
-            repeat(commits, call, decision, numbers)
-            committer, offsets, _ = commits._by_partition[decision.partition][-1]
-            rows = [(tp.partition, *value[:3]) for tp, value in offsets.series.values(offsets.numbers, 0).items()]
-            sent = from_message(call.raw.message, call.version)
-            sent_rows = [row for _, *columns, _ in sent.topics for row in zip(*columns, strict=True)]
-            if (committer, rows, decision.reply[0]) != (sent.committer, sent_rows, parse_commit(call.raw).response):
-                self._stale.append(f"{call.raw.message} was taken for the commit of {offsets} by {committer}")
+        def checked_add(commits: Commits, commit: Any) -> None:
+            add(commits, commit)
+            if commit.decision is None:
+                return
+            sent, version = commit.request.message, commit.request.header.api_version
+            member = sent.group_id, sent.member_id, sent.group_instance_id, sent.generation_id_or_member_epoch
+            sent_rows = [
+                (one.partition_index, one.committed_offset, one.committed_leader_epoch, one.committed_metadata or "")
+                for topic in sent.topics
+                for one in topic.partitions
+            ]
+            offsets = commit.decision.series.values(commit.numbers, 0)
+            rows = [(tp.partition, *value[:3]) for tp, value in offsets.items()]
+            if (commit.committer, rows) != ((*member, version >= 9), sent_rows):
+                self._stale.append(f"{sent} was taken for the commit of {offsets} by {commit.committer}")
 
         def checked_batch(series: CommitSeries, *arguments: Any) -> bytes:
             if (kept := batch(series, *arguments)) != offsets_batch(*arguments):
@@ -62,7 +68,7 @@ class KeptDecisions:
             return kept
 
         cluster.patch(Decisions, "current", checked_decisions)
-        cluster.patch(Commits, "repeat", checked_repeat)
+        cluster.patch(Commits, "add", checked_add)
         cluster.patch(CommitSeries, "batch", checked_batch)
 
     def check(self) -> None:
@@ -72,20 +78,20 @@ class KeptDecisions:
 
 def stale_routes(kept: Routes) -> list[str]:
     """A partition that has lost its log fails the append, with either route."""
-    fresh, found = Routes(kept._broker), []
+    fresh, found = Routes(kept._cache, kept._replicas), []
     for key, (name, routes) in kept.topics.items():
         for index, route in routes.items():
             if (log := route.partition.log) is None:
                 continue
             new = fresh.find(key, index)
             differing = [each for each in route.__slots__ if getattr(route, each) != getattr(new, each)]
-            if differing or name != fresh.name_of(key) or kept._is_costly(log):
+            if differing or name != fresh.name_of(key) or log.metadata_dirty:
                 found.append(f"the kept route of {route.tp} is out of date: {differing}")
     return found
 
 
 def stale_decisions(kept: Decisions) -> list[str]:
-    cache, owned, found = kept._broker.metadata_cache, kept._broker.group_coordinator.owned, []
+    cache, owned, found = kept._cache, kept._owned, []
     for decision in kept.by_connection.values():
         group_id = decision.committer.group_id
         if decision.partition != owned.partition_of(group_id) or not all(

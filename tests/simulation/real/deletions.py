@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
+from odradek.broker.replication.leader import missed_starts
 from odradek.controller.zk.ops import Delete, SetData
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.eligible import eligibility_path
@@ -90,6 +91,38 @@ def a_deletion_of_all_records_outlasts_a_kill_of_the_leader(site):
     site.start(3, 1)
     site.produce(2)
     site.check_whole(1, 2, 3)
+
+
+@script
+def a_deletion_is_not_acknowledged_before_zookeeper_has_it_for_the_absent_replicas(site):
+    site.begin()
+    site.stop(3, 2)
+    site.cluster.runtime.run_for(200)
+    write_starts = missed_starts.write_starts
+
+    def slowly(zk, starts):
+        site.cluster.runtime.sleep(500)
+        return write_starts(zk, starts)
+
+    site.patch(missed_starts, "write_starts", slowly)
+    site.delete_records(30)
+    site.kill(1)
+    site.start(2)
+    _stays_deleted(site, 2)
+
+
+@script
+def a_deletion_outlasts_a_power_cut_of_all_replicas(site):
+    site.begin(0, segment_bytes=1 << 20)
+    for _ in range(4):
+        site.produce(40)
+        site.settle(1, 2, 3)
+        site.delete_records(site.log(site.state.leader).log_end_offset)
+        site.kill(1, 2, 3)
+        for number in (1, 2, 3):
+            site.cluster.disk.lose(site.cluster.brokers[number].directory)
+        site.start(1, 2, 3)
+        _stays_deleted(site, 1, 2, 3)
 
 
 @script

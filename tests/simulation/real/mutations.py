@@ -23,8 +23,8 @@ from odradek.broker.coordinators.internal_topic import InternalTopic
 from odradek.broker.coordinators.transactions import state_manager
 from odradek.broker.coordinators.transactions.coordinator import TransactionCoordinator
 from odradek.broker.replication.partition import Partition
-from odradek.broker.replication.waiting.reader import Subscription
-from odradek.broker.requests.offset_commit.decisions import Decision
+from odradek.broker.requests.fetch.subscriptions import Subscription
+from odradek.broker.requests.kept.decisions import Decision
 from odradek.log.cleaner import swap
 from odradek.log.cleaner.offset_map import OffsetMap
 from odradek.log.cleaner.survivors import RetentionRules
@@ -270,7 +270,8 @@ def followers_are_not_told_of_a_high_watermark(patch: Patch) -> None:
 @mutation(Invariant.KEPT_DECISIONS)
 def a_commit_is_taken_for_any_other_of_its_size(patch: Patch) -> None:
     def offsets_in(self: Any, request: Any) -> Any:
-        return self._unpack(request.frame)[1::2] if request.size == self._size else None
+        is_as_long = request.size - request.body_offset == self._size
+        return self._unpack(request.frame, request.body_offset)[1::2] if is_as_long else None
 
     patch.setattr(Decision, "offsets_in", offsets_in)
 

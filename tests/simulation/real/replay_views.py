@@ -143,7 +143,15 @@ def _compare_offsets(
 
 # -- transactions ------------------------------------------------------------------------------------------------------
 
-_NOT_STORED = ("last_producer_epoch", "pending_state", "failed_epoch_fence", "last_end", "lock")
+_NOT_STORED = (
+    "last_producer_epoch",
+    "pending_state",
+    "failed_epoch_fence",
+    "last_end",
+    "loaded",
+    "asked_again_ns",
+    "lock",
+)
 
 
 def compare_transactions(context: Any, partition: int, memory: Any, log: Any, appends: PartitionAppends) -> Entries:

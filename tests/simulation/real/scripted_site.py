@@ -141,7 +141,8 @@ class Site:
     def delete_records(self, offset):
         wanted = DeleteRecordsTopic(name=TP.topic, partitions=[DeleteRecordsPartition(offset=offset)])
         response = self.ask(self.state.leader, DeleteRecordsRequest(topics=[wanted], timeout_ms=3_000), 2)
-        assert response.topics[0].partitions[0].low_watermark == offset
+        result = response.topics[0].partitions[0]
+        assert (result.error_code, result.low_watermark) == (0, offset)
         self.first = offset
 
     @contextmanager

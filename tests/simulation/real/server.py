@@ -13,7 +13,7 @@ from odradek.network.server.reactor import processor, response_writer
 from odradek.network.server.requests.channel import RequestChannel
 from odradek.network.server.requests.handler_pool import HandlerPool
 from odradek.network.server.requests.inline import GroupHandler, InlineRule
-from odradek.network.server.requests.request import SEND, Request
+from odradek.network.server.requests.request import Request
 from tests.simulation.real.event_loop import EventLoop, Readable
 from tests.simulation.real.network import Net, ServerEnd
 from tests.simulation.real.runtime import Process
@@ -29,6 +29,7 @@ def install_event_loop(patch: Callable[[Any, str, Any], None]) -> None:
     patch(processor, "WakeUp", Readable)
     patch(processor, "ResponseWriter", _TappedWriter)
     patch(response_writer, "get_ident", THREADING.get_ident)
+    patch(response_writer, "_this_thread", SimpleNamespace())  # or the real thread would stay a processor's
     patch(response_writer, "has_hung_up", lambda end: end.link.broken)
 
 
@@ -41,13 +42,14 @@ def _frame(parts: Any) -> bytes:
 
 
 class _TappedWriter(response_writer.ResponseWriter):
-    def respond(self, request: Request, kind: int, payload: Any) -> None:
-        link = request.link.transport.link
-        for tap in link.net.taps:
-            if kind == SEND and request.header.api_key in tap.response_apis:
-                # Not on the broker's thread, which would catch what the tap raises.
-                link.net.runtime.after(0, partial(tap.answered, link.server_process, request, _frame(payload)))
-        super().respond(request, kind, payload)
+    def send(self, requests: list[Request], frames: Any, error_codes: Any) -> None:
+        for request, parts in zip(requests, frames, strict=True):
+            link = request.link.transport.link
+            for tap in link.net.taps:
+                if parts and request.header.api_key in tap.response_apis:
+                    # Not on the broker's thread, which would catch what the tap raises.
+                    link.net.runtime.after(0, partial(tap.answered, link.server_process, request, _frame(parts)))
+        super().send(requests, frames, error_codes)
 
 
 class SimServer:
@@ -71,7 +73,7 @@ class SimServer:
             inline=InlineRule(inline.apis, {key: partial(self._group, each) for key, each in inline.groups.items()}),
             quotas=self.quotas,
             memory_pool=None,
-            request_metrics=SimpleNamespace(record=_ignore, record_group=_ignore, flush=_ignore, is_logging=False),
+            request_metrics=SimpleNamespace(record=_ignore, flush=_ignore),
             cold_reads=None,
             clock=clock,
             privileged=listener.name == config.privileged_listener_name,

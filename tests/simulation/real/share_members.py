@@ -177,6 +177,8 @@ class ShareMember(Client):
         decisions: Decisions = {}
         for where, held in sorted(session.held.items()):
             choices = self.rng.choices(list(_WEIGHTS), list(_WEIGHTS.values()), k=self.rng.choice((1, len(held) or 1)))
+            if self.is_calm and len(held) > 1 and choices == [AcknowledgeType.RELEASE]:
+                continue  # last attempts come one at a time, so a window that is released twice takes a minute
             for at, offset in enumerate(sorted(held)):
                 choice: Any = AcknowledgeType.RELEASE if offset % _POISON == 0 else choices[at % len(choices)]
                 if choice == _KEEP or (choice == _FORGET and self.is_calm):

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from odradek.broker.replication.leader.partition_reads import read_records
-from odradek.broker.replication.waiting.reader import Reader
 from odradek.broker.requests.fetch.readers import ClientReader
+from odradek.broker.requests.fetch.subscriptions import Reader
 from odradek.log.errors import LogError
 from odradek.network.protocol.errors import ApiError
 from tests.simulation.invariants import Invariant

@@ -135,7 +135,7 @@ def test_a_follower_that_reports_late_has_no_more_room_than_the_others_on_its_di
 def test_a_batch_that_the_followers_cannot_copy_is_refused_although_nothing_else_waits(site):
     site.leave(RESERVE * 11 // 10, 2, 3)
     visits = []
-    site.patch(Gate, "holds", lambda *arguments, holds=Gate.holds: visits.append(1) or holds(*arguments))
+    site.patch(Gate, "wait_of", lambda *arguments, real=Gate.wait_of: visits.append(1) or real(*arguments))
     assert site.write(RESERVE).error_code == E.NOT_ENOUGH_REPLICAS
     assert len(visits) == 2  # it has waited once, and has not been woken in vain
     assert site.write(acks=-1).error_code == E.NONE

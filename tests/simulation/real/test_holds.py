@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.broker.coordinators.groups import loader
-from odradek.broker.requests import hold_purgatory
+from odradek.broker.requests import parking
 from odradek.network.protocol.api import API
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
@@ -329,9 +329,9 @@ def test_consumers_that_start_together_all_find_their_coordinator(site):
     assert not any(site.answer(each).codes for each in sent)
 
 
-@pytest.mark.parametrize(("limit", "value"), [("MAX_REQUESTS", 1), ("MAX_BYTES", 150)])
+@pytest.mark.parametrize(("limit", "value"), [("REQUEST_BYTES", 40 << 20), ("MAX_BYTES", 150)])
 def test_a_request_beyond_a_limit_is_not_held(site, limit, value):
-    site.patch(hold_purgatory, limit, value)
+    site.patch(parking, limit, value)
     first, second = site.send(1, first_batch(), 9), site.send(1, first_batch(), 9)
     assert (first.codes, second.codes) == (None, {E.UNKNOWN_TOPIC_OR_PARTITION})
     site.answer(first)

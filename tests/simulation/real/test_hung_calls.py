@@ -6,10 +6,11 @@ from unittest.mock import Mock
 import pytest
 
 from odradek.broker.api import list_offsets
-from odradek.broker.replication.leader import cold_reads, fetch_reads
+from odradek.broker.replication.leader import cold_reads
 from odradek.broker.replication.replica.remote_tier import StoreNeededError
-from odradek.broker.replication.waiting.reader import Reader
+from odradek.broker.requests.fetch import reads
 from odradek.broker.requests.fetch.responses import Responses
+from odradek.broker.requests.fetch.subscriptions import Reader
 from odradek.log.files import read_errors
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
@@ -71,7 +72,7 @@ def test_a_read_of_old_records_that_breaks_a_rule_is_found(tmp_path, rule, fault
             site.ask(1, wire.fetch_request(TP.topic, 1), 11)
 
 
-@pytest.mark.parametrize(("owner", "name"), [(fetch_reads, "read_entries"), (Reader, "_go_on"), (Responses, "respond")])
+@pytest.mark.parametrize(("owner", "name"), [(reads, "read_entries"), (Reader, "_go_on"), (Responses, "respond")])
 def test_a_fetch_that_raises_on_a_reader_thread_gets_an_error_and_keeps_no_file(tmp_path, owner, name):
     with hanging_site(tmp_path) as (site, _):
         site.cluster.runtime.run_for(2_500)
@@ -80,7 +81,7 @@ def test_a_fetch_that_raises_on_a_reader_thread_gets_an_error_and_keeps_no_file(
         def fail_once(*arguments):
             if failed or "reader" not in site.cluster.runtime.current.name:
                 return function(*arguments)
-            results = [] if owner is fetch_reads else arguments[-1 if owner is Reader else 2]
+            results = [] if owner is reads else arguments[-1 if owner is Reader else 2]
             failed.append([result for _, result in results])
             raise RuntimeError
 
@@ -88,7 +89,7 @@ def test_a_fetch_that_raises_on_a_reader_thread_gets_an_error_and_keeps_no_file(
         response = site.ask(1, wire.fetch_request(TP.topic, 1), 11)
         answer = response if owner is Responses else response.responses[0].partitions[0]
         assert answer.error_code == ErrorCode.UNKNOWN_SERVER_ERROR
-        assert owner is fetch_reads or [result.records for result in failed[0]] == [None]
+        assert owner is reads or [result.records for result in failed[0]] == [None]
 
 
 def test_a_search_by_time_that_raises_on_a_reader_thread_gets_an_error(tmp_path):

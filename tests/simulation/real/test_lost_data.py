@@ -4,7 +4,7 @@ import pytest
 
 from odradek.broker.api import import_handlers
 from tests import sized
-from tests.simulation.real import deletions, elections, power_cuts, quick_restarts  # noqa: F401  # they add their scripts
+from tests.simulation.real import deletions, elections, leftovers, power_cuts, quick_restarts  # noqa: F401  # scripts
 from tests.simulation.real.lost_data import SCRIPTS, play
 from tests.simulation.real.lost_data_mutants import CAUGHT_BY, MUTATIONS
 from tests.simulation.real.test_real_brokers import acknowledged, simulate

@@ -19,9 +19,9 @@ from tests.support.releases import source_of
 
 
 def with_histories(tree):
-    """Gives another tree this one's histories, and the C module if that is built."""
-    for path in (*Path(__file__).parent.glob("*.py"), *ROOT.glob("log/records/**/*.so")):
-        (target := tree / path.relative_to(ROOT)).parent.mkdir(exist_ok=True)
+    """Gives another tree this one's histories, and its compiled loops, which it uses if it has their sources."""
+    for path in (*Path(__file__).parent.glob("*.py"), *ROOT.glob("odradek/platform/loops*")):
+        (target := tree / path.relative_to(ROOT)).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(path, target)
     return tree
 

@@ -5,8 +5,11 @@ import json
 import pytest
 
 from odradek.broker.tiering import deleted_topics
+from odradek.controller.topic_names import OFFSETS_TOPIC
+from odradek.controller.zk.ops import Create
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import decode_controller
+from odradek.controller.zk.znodes.restore_mark import RESTORE_MARK
 from odradek.log.remote.intent import accept_settings, load_intent
 from odradek.log.remote.store.layout import places
 from odradek.log.topic_partition import TopicPartition
@@ -23,9 +26,15 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
+from odradek.network.protocol.messages.offset_commit import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
+)
+from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.client import Client
-from tests.simulation.tiered.backups import restore_files, restore_znodes, znodes_of
+from tests.simulation.tiered.backups import files_of, restore_files, restore_znodes, znodes_of
 from tests.simulation.tiered.run import CONFIG, import_tiering
 from tests.support import wire
 from tests.support.memory_store import MemoryStore
@@ -181,6 +190,60 @@ def test_a_topic_that_is_deleted_under_doubted_settings_stays_until_they_are_acc
     assert site.stored_topics() == ["t"]
     accept_settings(store, place, load_intent(store, place))
     site.wait(lambda: not site.stored_topics())
+
+
+@pytest.mark.parametrize("kind", ["marked as restored", "older than the uploads"])
+@pytest.mark.parametrize("act", ["retention", "deletion"])
+def test_a_copy_of_the_cluster_deletes_nothing_from_the_store(site, kind, act):
+    site.create("t")
+    site.stop(1, 2, 3)
+    zookeeper, files = site.cluster.zookeeper.copy(), {each: files_of(each) for each in site.cluster.brokers.values()}
+    if kind == "marked as restored":
+        zookeeper.apply(0, Create(RESTORE_MARK, b""), watch=False)
+    else:
+        site.start(1, 2, 3)
+        site.produce("t")
+        site.stop(1, 2, 3)
+    records = {key for key in site.objects if key.endswith(".log")}
+    site.cluster.zookeeper = zookeeper
+    for broker, backup in files.items():
+        restore_files(broker, backup)
+    site.start(1, 2, 3)
+    assert site.consume("t") == site.produced["t"]
+    site.configure("t", {"retention.ms": "1"}) if act == "retention" else site.delete("t")
+    site.cluster.runtime.run_for(5_000)
+    assert records <= site.objects.keys()
+    store, (place,) = MemoryStore(site.objects), site.places()
+    accept_settings(store, place, load_intent(store, place))
+    site.wait(lambda: records.isdisjoint(site.objects))
+
+
+def test_a_restore_keeps_the_committed_offsets_of_a_topic_that_the_backup_lacks(site):
+    def committed():
+        leader = site.cluster.state_of(offsets).leader
+        topics = [OffsetFetchRequestTopic(name="newer", partition_indexes=[0])]
+        response = site.ask(max(leader, 1), OffsetFetchRequest(group_id="g", topics=topics), 5)
+        return None if response.error_code else response.topics[0].partitions[0].committed_offset
+
+    def loaded():
+        site.cluster.runtime.run_for(3_000)
+        return committed()
+
+    offsets = TopicPartition(OFFSETS_TOPIC, 0)
+    site.create(OFFSETS_TOPIC, {})
+    site.stop(1, 2, 3)
+    site.start(1, 2, 3)
+    backup = site.backup()
+    site.create("newer", {})
+    site.leader("newer")
+    topic = OffsetCommitRequestTopic(name="newer", partitions=[OffsetCommitRequestPartition(committed_offset=7)])
+    site.ask(site.leader(OFFSETS_TOPIC), OffsetCommitRequest(group_id="g", topics=[topic]), 7)
+    assert committed() == 7
+    site.restore(backup | {RESTORE_MARK: b""})
+    assert loaded() == 7
+    site.stop(1, 2, 3)
+    site.start(1, 2, 3)
+    assert loaded() == 7
 
 
 def test_offsets_are_not_reused_when_the_disks_are_lost_and_zookeeper_has_the_topic_as_not_tiered(site):

@@ -1,15 +1,13 @@
-"""Compares the two decoders on more seeds, with bounds checks.
+"""Compares the two decoders on more seeds.
 
 python -m tests.spark.decoders FIRST COUNT [avro] [protobuf] [json]
 """
 
-import os
 import sys
 from collections import Counter
 
 from tests.spark.decoders.compare import FORMATS, compare
 
-os.environ["ODRADEK_CHECK_BOUNDS"] = "1"
 first, count = map(int, sys.argv[1:3])
 for name in sys.argv[3:] or FORMATS:
     counts = Counter()

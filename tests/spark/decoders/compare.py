@@ -2,12 +2,16 @@
 
 import random
 from collections import Counter
+from dataclasses import replace
+from unittest import mock
 
 import pyarrow as pa
 
 from odradek.schemas.errors import UnsupportedSchemaError
 from odradek.schemas.framing import frame_head
 from odradek.schemas.registry.client import FolderRegistry, Schema
+from odradek.spark_jobs.schemas.avro import plan as avro_plan
+from odradek.spark_jobs.schemas.columnar import payload_loops, program
 from odradek.spark_jobs.schemas.decoding import NULL, Decode
 from odradek.spark_jobs.tables.columns.decoder import DecodeForTable
 from odradek.spark_jobs.tables.columns.layout import Column
@@ -15,6 +19,7 @@ from odradek.spark_jobs.tables.columns.placement import place
 from odradek.spark_jobs.tables.schema import SchemaConflictError
 from tests.spark.decoders import avro, json_schema, protobuf
 from tests.spark.decoders.values import damaged
+from tests.support.loops import interpreted
 
 FORMATS = {"avro": avro, "protobuf": protobuf, "json": json_schema}
 VERSIONS, RECORDS = 3, 40
@@ -57,6 +62,23 @@ def agreed(work, values):
     return Counter(by_columns=count - decoder.left, by_row=decoder.left - len(reasons), rejected=len(reasons))
 
 
+def agreed_in_both_forms(work, values):
+    """Like `agreed`, and the source of the loops must take the same records as their compiled form."""
+    source, planned = interpreted(payload_loops), program.Program.read
+
+    def read(self, data, spans):
+        return planned(replace(self, loop=getattr(source, self.loop.__name__)), data, spans)
+
+    counts = agreed(work, values)
+    with (
+        mock.patch.object(program.Program, "read", read),
+        mock.patch.object(program, "payload_loops", source),
+        mock.patch.object(avro_plan, "widen_integers", source.widen_integers),
+    ):
+        assert agreed(work, values) == counts
+    return counts
+
+
 def _exact(array, is_ordered):
     """Values that differ where the array's do, as -0.0 and 0.0, and are equal for NaN and dates beyond Python's."""
     kind = array.type
@@ -72,7 +94,7 @@ def _exact(array, is_ordered):
     return [each if is_valid else None for each, is_valid in zip(values, array.is_valid().to_pylist(), strict=True)]
 
 
-def compare(name, seed):
+def compare(name, seed, check=agreed):
     """Every version as the reader of all versions' records, and then as the next schema of one table."""
     rng, counts, schemas, records = random.Random(seed), Counter(), {}, {}
     for number, (text, payload) in enumerate(FORMATS[name].versions(rng, VERSIONS), 1):
@@ -88,11 +110,11 @@ def compare(name, seed):
             shape = work.new_decoder().shape()
         except UnsupportedSchemaError:
             continue
-        counts += agreed(work, mixed)
+        counts += check(work, mixed)
         try:
             columns = place(columns, shape, lambda _: False)[0].unused()
         except SchemaConflictError:
             continue
-        for_table = agreed(DecodeForTable(**vars(work), columns=columns), records[number])
+        for_table = check(DecodeForTable(**vars(work), columns=columns), records[number])
         counts += {f"table {key}": count for key, count in for_table.items()}
     return counts

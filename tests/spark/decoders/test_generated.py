@@ -1,4 +1,4 @@
-"""Both decoders on generated schemas, in a process of its own, whose loops are compiled with bounds checks."""
+"""Both decoders on generated schemas, by the command that also runs further seeds."""
 
 import subprocess
 import sys
@@ -12,7 +12,7 @@ from tests.support.cluster import ROOT
 @pytest.mark.parametrize(
     "seeds", [(0, 8), pytest.param((100, 200), marks=[pytest.mark.system, pytest.mark.long, pytest.mark.timeout(900)])]
 )
-def test_generated_schemas_and_damaged_payloads_with_bounds_checks(seeds):
+def test_generated_schemas_and_damaged_payloads(seeds):
     command = [sys.executable, "-m", "tests.spark.decoders", *map(str, seeds)]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr[-4000:]

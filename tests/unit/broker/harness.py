@@ -22,7 +22,7 @@ from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.purgatories import DelayedOperations
 from odradek.broker.replication.replica_manager import ReplicaManager
-from odradek.broker.replication.results import PartitionAppendResult
+from odradek.broker.replication.results import AppendResult
 from odradek.broker.replication.throttle import ReplicationThrottles, ReplicaTraffic
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.log.config import LogConfig
@@ -123,7 +123,7 @@ class LeadingBroker:
             action_queue=ActionQueue(),
         )
         self.alive(1, 2)
-        self.answers: list[dict[TopicPartition, PartitionAppendResult]] = []
+        self.answers: list[dict[TopicPartition, AppendResult]] = []
         self.running.append(self)
 
     def close(self) -> None:

@@ -53,13 +53,13 @@ def test_every_command_and_option_says_what_it_is(name: str) -> None:
         assert name in ("reassign generate", "registry") or "--json" in options
 
 
-def test_the_page_names_every_command_and_option() -> None:
-    sections = dict(re.findall(r"^#+ (.*)\n((?:(?!#).*\n)*)", reference_page.page(), re.MULTILINE))
+def test_the_page_names_every_command_and_its_help_every_option() -> None:
+    named = set(re.findall(r"^(?:## |- `)([a-z -]+)(?:$|`: \w)", reference_page.page(), re.MULTILINE))
     for name, command in COMMANDS.items():
         if command.hidden:
             continue
-        shared = [sections[link.capitalize()] for link in re.findall(r"\[(\w+ options)\]", sections[name])]
-        shown = set(re.findall(r"-[\w.-]+", "".join([sections[name], *shared])))
+        assert name in named
+        shown = set(re.findall(r"-[\w.-]+", command.get_help(click.Context(command, info_name=name))))
         options = [each for each in command.params if isinstance(each, click.Option) and not each.hidden]
         assert {flag for each in options for flag in (*each.opts, *each.secondary_opts)} <= shown, name
 

@@ -1,6 +1,7 @@
 """Schemas named by a GUID or in a header, as Confluent's serializers write them."""
 
 import contextlib
+import io
 import json
 
 import click
@@ -14,9 +15,12 @@ from confluent_kafka.serialization import SerializationContext
 from odradek.broker.console.api.records import fits, shown
 from odradek.broker.console.records.registry_values import RegistryDecoder, RegistryLookups
 from odradek.broker.console.schemas.worker import SchemaWorker
-from odradek.cli.records.consuming.formats import Fields
+from odradek.cli.records.consuming.formats import Fields, json_format
+from odradek.cli.records.consuming.printer import Printer
 from odradek.cli.records.schema_options import decoders, decoding_options
-from odradek.log.records.record import Record
+from odradek.client.batches import Fetched
+from odradek.log.records.batch import RecordBatch
+from odradek.log.records.record import BatchBuilder, Record
 from odradek.log.topic_partition import TopicPartition
 from odradek.schemas.errors import RecordError
 from odradek.schemas.registry.client import open_registry
@@ -88,7 +92,11 @@ def test_consume_reads_the_headers(in_headers):
     url, record, _ = in_headers
     command = click.command()(decoding_options(lambda: decoders()))
     key, value = command.main(["--schema-registry", url, "--decode", "both"], standalone_mode=False)
-    facts = Fields(decode_key=key, decode_value=value).facts(TopicPartition("t", 0), record)
+    out, batch, partition = io.BytesIO(), BatchBuilder(), TopicPartition("t", 0)
+    batch.append(0, record.key, record.value, record.headers)
+    printer = Printer(out, json_format(Fields(decode_key=key, decode_value=value)), None)
+    printer.print(Fetched(partition, 0, 1, [RecordBatch(batch.build())]))
+    facts = json.loads(out.getvalue())
     assert (facts["key"], facts["value"]) == (0, {"n": "é"})
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.timer.clock import ManualClock
 from odradek.timer.executor import InlineExecutor
-from odradek.timer.purgatory import DelayedOperation, Purgatory, Watched
+from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.timer import SystemTimer
 
 
@@ -138,18 +138,13 @@ def test_restart_puts_the_timeout_off(purgatory: Purgatory[Waiting], clock: Manu
     assert purgatory.num_delayed == 0
 
 
-def test_watched_looks_into_each_of_several_purgatories(purgatory: Purgatory[Waiting], clock: ManualClock) -> None:
-    other: Purgatory[Waiting] = Purgatory("Other", SystemTimer("other", clock, InlineExecutor()), reaper_enabled=False)
-    is_watched = Watched(purgatory, other)
-    operations = [Waiting(100), Waiting(100)]
-    for each, key, operation in zip((purgatory, other), ("a", "b"), operations, strict=True):
-        assert not is_watched(key)
-        assert not each.try_complete_else_watch(operation, [key])
-        assert is_watched(key)
-        assert not is_watched("c")
-        operation.ready = True
-        assert each.check_and_complete(key) == 1
-        assert not is_watched(key)
+def test_a_key_is_listed_while_an_operation_waits_on_it(purgatory: Purgatory[Waiting]) -> None:
+    operation = Waiting(100)
+    assert not purgatory.try_complete_else_watch(operation, ["a"])
+    assert list(purgatory.by_key) == ["a"]
+    operation.ready = True
+    assert purgatory.check_and_complete("a") == 1
+    assert not purgatory.by_key
 
 
 def test_an_event_that_saw_no_watcher_is_seen_by_the_watcher(purgatory: Purgatory[Waiting]) -> None:
@@ -159,7 +154,7 @@ def test_an_event_that_saw_no_watcher_is_seen_by_the_watcher(purgatory: Purgator
     def event(each: Waiting) -> None:
         if each.checks == 1:
             each.ready = True
-            assert not Watched(purgatory)("a")
+            assert "a" not in purgatory.by_key
 
     operation.on_check = event
     assert purgatory.try_complete_else_watch(operation, ["a"])

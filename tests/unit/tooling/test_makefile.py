@@ -65,3 +65,10 @@ def test_a_failed_installation_is_not_recorded(tmp_path: Path, failing: str) -> 
     code, _ = make_with_stubs(tmp_path, "test", failing)
     assert code != 0
     assert not (tmp_path / ".test").exists()
+
+
+@pytest.mark.parametrize("failing", ["tomllib", "--requirement", "--editable", "importlib.metadata"])
+def test_the_demo_needs_every_step_of_its_installation(tmp_path: Path, failing: str) -> None:
+    code, _ = make_with_stubs(tmp_path, "run", failing)
+    assert code != 0
+    assert not (tmp_path / ".dev").exists()

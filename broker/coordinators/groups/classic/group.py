@@ -26,6 +26,9 @@ from odradek.timer.clock import Clock
 
 CONSUMER_PROTOCOL_TYPE = "consumer"
 
+_OF_ANYBODY = {GroupState.EMPTY: ErrorCode.NONE, GroupState.DEAD: ErrorCode.COORDINATOR_NOT_AVAILABLE}
+"""The result of a commit from outside the group, in the states that have no members."""
+
 
 class ClassicGroup(GroupBase):
     """State of one group.
@@ -228,15 +231,13 @@ class ClassicGroup(GroupBase):
     # --- offsets ---
 
     def commit_error(self, committer: Committer) -> ErrorCode:
-        error = self.transactional_commit_error(committer)
-        if error is not ErrorCode.NONE or self._state is GroupState.EMPTY:
-            return error
-        if committer.is_anonymous:
-            return ErrorCode.UNKNOWN_MEMBER_ID
-        if self._state is GroupState.COMPLETING_REBALANCE:
+        if committer.generation_id < 0 and (self._state is GroupState.EMPTY or committer.is_anonymous):
+            return _OF_ANYBODY.get(self._state, ErrorCode.UNKNOWN_MEMBER_ID)
+        error = self.request_error(committer.member_id, committer.group_instance_id, committer.generation_id)
+        if not error and self._state is GroupState.COMPLETING_REBALANCE:
             # The member has joined but not been given its partitions: it can't know what it commits.
             return ErrorCode.REBALANCE_IN_PROGRESS
-        return ErrorCode.NONE
+        return error
 
     def transactional_commit_error(self, committer: Committer) -> ErrorCode:
         is_anybody = committer.is_anonymous or (committer.generation_id < 0 and self._state is GroupState.EMPTY)

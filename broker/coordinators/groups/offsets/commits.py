@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from operator import itemgetter
 
@@ -46,6 +46,8 @@ class OffsetCommits:
         self._writer = writer
         self._config = config
         self._meters = meters
+        self.write = writer.write_offsets_together
+        """Append what `stage` has returned for groups that one partition keeps; called under all their locks."""
         self._lock = threading.Lock()
         # Ids of groups with offsets of an open transaction, by producer.
         self._open: dict[int, set[str]] = {}
@@ -72,20 +74,14 @@ class OffsetCommits:
         group: GroupBase,
         offsets: Offsets,
         on_done: Callable[[Results], None],
-        producer: TransactionalProducer | None = None,
-        append: VerifiedAppend | None = None,
+        producer: TransactionalProducer,
+        append: VerifiedAppend | None,
     ) -> None:
-        """Append offsets of one request as one batch; called under the group's lock.
+        """Append a transaction's offsets as one batch; called under the group's lock. `append` comes from `verify`.
 
-        They are visible once acknowledged, those of a transaction once its marker is written. Partitions whose
-        metadata is too long are refused and the others go on. `append` comes from `verify`.
+        They are visible once the transaction's marker is written.
         """
-        write = self.stage(group, offsets, on_done, producer)
-        if write is None:
-            return
-        if producer is None:
-            self._writer.write_offsets_together([write])
-        else:
+        if (write := self.stage(group, offsets, on_done, producer)) is not None:
             group_id, accepted, on_written = write
             self._writer.write_offsets(group_id, accepted, producer, on_written, append)
 
@@ -111,8 +107,10 @@ class OffsetCommits:
         on_done: Callable[[Results], None],
         producer: TransactionalProducer | None = None,
     ) -> OffsetsWrite | None:
-        """The first half of `commit`: mark the offsets as pending, and return what `write` must get before the group's
-        lock is released. None if all are refused, and `on_done` has been called."""
+        """Mark the offsets as pending, and return what must be written before the group's lock is released.
+
+        Partitions whose metadata is too long are refused. If that leaves none, this calls `on_done` and returns None.
+        """
         limit = self._config.offset_metadata_max_chars
         results: Results = {}
         metadata = offsets.series.metadata if type(offsets) is SeriesOffsets else map(_METADATA, offsets.values())
@@ -140,10 +138,6 @@ class OffsetCommits:
         limit = self._config.offset_metadata_max_chars
         return len(metadata) > limit // 2 and _utf16_units(metadata) > limit
 
-    def write(self, staged: Sequence[OffsetsWrite], partition: int | None = None) -> None:
-        """Append non-transactional commits of groups that one partition keeps; called under all their locks."""
-        self._writer.write_offsets_together(staged, partition)
-
     def _on_written(
         self,
         group: GroupBase,
@@ -164,8 +158,8 @@ class OffsetCommits:
             logger.debug("offsets of group %s were not stored: %s", group.group_id, error.name)
             results = dict.fromkeys(accepted, told(Caller.OFFSET_COMMIT, error))
         else:
-            self._meters.offset_commits.mark(len(accepted))
             results = accepted.series.successes if type(accepted) is SeriesOffsets else dict.fromkeys(accepted, error)
+            self._meters.offset_commits.mark(len(results))
         on_done({**refused, **results} if refused else results)
 
     def _acknowledge(

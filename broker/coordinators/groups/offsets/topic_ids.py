@@ -3,6 +3,9 @@
 The metadata cache can lack a topic that exists, and can be outdated just after an election. Loaded offsets are
 therefore checked against the registry of topics. If that does not respond, another id in the cache hides an offset,
 but does not remove it.
+
+A registry that was restored from a backup lacks the topics and partitions that were created since. So it proves no
+deletion for an offset that was committed before the restore. Such an offset stays until it expires.
 """
 
 from __future__ import annotations
@@ -37,6 +40,9 @@ class TopicRegistry(Protocol):
         The result is no older than the election at `leader_epoch` of this partition of the offsets topic.
         """
 
+    def restored_at(self, partition: int, leader_epoch: int) -> int:
+        """Where this partition of the offsets topic ended when the registry was last restored; 0 if it never was."""
+
     def shutdown(self) -> None: ...
 
 
@@ -54,6 +60,8 @@ class TopicIds:
         """Ids that the metadata cache had when the registry already had another, by topic name."""
         self._unverified: dict[str, bytes] = {}
         """Ids that the metadata cache had when offsets with another were loaded without the registry, by topic name."""
+        self._forgotten: set[bytes] = set()
+        """Ids of topics that a restored registry lacks. Another topic of the name only hides their offsets."""
 
     def stale_test(self) -> OffsetTest:
         """A test for offsets that are known to belong to a deleted topic."""
@@ -71,6 +79,7 @@ class TopicIds:
         ids, unverified, is_stale = self._topics().topic_ids, self._unverified, self.stale_test()
         return lambda partition, value: (
             (value.topic_id == _DELETED or ids.get(partition.topic) != unverified.get(partition.topic))
+            and value.topic_id not in self._forgotten
             and is_stale(partition, value)
         )
 
@@ -86,7 +95,9 @@ class TopicIds:
     def unknown_test(self) -> OffsetTest:
         """Like `gone_test`, but also true for a topic without an id, which may have been created again."""
         ids, is_gone = self._topics().topic_ids, self.gone_test()
-        return lambda partition, value: partition.topic not in ids or is_gone(partition, value)
+        return lambda partition, value: (
+            value.topic_id not in self._forgotten and (partition.topic not in ids or is_gone(partition, value))
+        )
 
     def review(self, groups: Iterable[Group], partition: int, leader_epoch: int) -> None:
         """Check groups that were read from the log and are not served yet. Blocks while the registry is asked.
@@ -109,6 +120,8 @@ class TopicIds:
                 if name in cached and cached[name] != registered.topic_id:
                     self._outdated[name] = cached[name]
                 self._unverified.pop(name, None)
+                self._forgotten.discard(registered.topic_id)
+        restored_at = self._registry.restored_at(partition, leader_epoch)
 
         def id_for(where: TopicPartition, stored: bytes) -> bytes:
             topic = found.get(where.topic)
@@ -121,8 +134,15 @@ class TopicIds:
                 return _DELETED
             return stored if topic.topic_id == ZERO_UUID else topic.topic_id
 
+        def id_or_stored(where: TopicPartition, stored: bytes, batch_offset: int) -> bytes:
+            if (topic_id := id_for(where, stored)) != _DELETED or batch_offset >= restored_at:
+                return topic_id
+            if stored != ZERO_UUID:
+                self._forgotten.add(stored)
+            return stored
+
         for offsets in stores:
-            offsets.set_topic_ids(id_for)
+            offsets.set_topic_ids(id_or_stored)
 
     def shutdown(self) -> None:
         if self._registry is not None:

@@ -85,6 +85,11 @@ class CommitSeries:
         zeros, ones = (
             offsets_batch(group_id, self.values(repeat(number), number), version, 0)[HEADER_SIZE:] for number in (0, -1)
         )
-        difference = (int.from_bytes(zeros) ^ int.from_bytes(ones)).to_bytes(len(zeros))
-        layout = Struct(">" + "q".join([f"{len(same)}s" for same in _ALL_BITS.split(difference)]))
+        layout = layout_of(zeros, ones)
         return version, layout.pack, list(layout.unpack(zeros))
+
+
+def layout_of(zeros: bytes, ones: bytes) -> Struct:
+    """Cuts bytes into numbers and, around each, the rest. The arguments differ in that all numbers are 0 or -1."""
+    difference = (int.from_bytes(zeros) ^ int.from_bytes(ones)).to_bytes(len(zeros))
+    return Struct(">" + "q".join([f"{len(same)}s" for same in _ALL_BITS.split(difference)]))

@@ -14,6 +14,7 @@ from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata, 
 from odradek.broker.coordinators.groups.records import keys, values
 from odradek.broker.coordinators.groups.records.commit_series import SeriesOffsets
 from odradek.broker.coordinators.groups.records.offset_batches import offsets_batch
+from odradek.broker.coordinators.groups.records.topic_id_headers import headers_of
 from odradek.broker.internal_topic_names import partition_for
 from odradek.log.records.record import BatchBuilder
 from odradek.log.topic_partition import TopicPartition
@@ -96,36 +97,30 @@ class GroupWriter:
         self,
         group_id: str,
         offsets: Mapping[TopicPartition, OffsetAndMetadata],
-        producer: TransactionalProducer | None,
+        producer: TransactionalProducer,
         on_done: Callable[[ErrorCode, int], None],
         append: VerifiedAppend | None = None,
     ) -> None:
-        """Write offsets; `on_done` gets the append error and the offset of the batch."""
+        """Write a transaction's offsets; `on_done` gets the append error and the offset of the batch."""
         # The values of Kafka's own coordinator, which sets a sequence in batches of offsets only.
         builder = BatchBuilder(codec=self._config.compression_codec, base_sequence=0)
-        if producer is not None:
-            builder.producer_id, builder.producer_epoch = producer.producer_id, producer.epoch
-            builder.transactional = True
-        version = self._offset_version()
-        entries: Iterable[Entry] = (
-            (keys.offset(group_id, partition), values.offset_value(value, version))
-            for partition, value in offsets.items()
-        )
-        transactional_id = None if producer is None else producer.transactional_id
-        self._append(group_id, entries, on_done, builder, transactional_id, append=append)
+        builder.producer_id, builder.producer_epoch, builder.transactional = producer.producer_id, producer.epoch, True
+        version, now = self._offset_version(), self._clock.wall_ms()
+        for partition, value in offsets.items():
+            encoded = values.offset_value(value, version)
+            builder.append(now, keys.offset(group_id, partition), encoded, headers_of(encoded, value.topic_id))
+        self._append(group_id, (), on_done, builder, producer.transactional_id, append=append)
 
-    def write_offsets_together(self, writes: Sequence[OffsetsWrite], partition: int | None = None) -> None:
+    def write_offsets_together(self, writes: Sequence[OffsetsWrite], partition: int) -> None:
         """`write_offsets` outside a transaction, for groups that one partition of the offsets topic keeps."""
         config = self._config
-        if partition is None:
-            partition = partition_for(writes[0][0], self.partitions)
-        now, is_local = self._clock.wall_ms(), self._log.is_local(partition)
-        version = self._offset_version()
+        if not self._log.is_local(partition):
+            for _, _, on_done in writes:
+                on_done(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)
+            return
+        now, version = self._clock.wall_ms(), self._offset_version()
         batches: list[Write] = []
         for group_id, offsets, on_done in writes:
-            if not is_local:
-                on_done(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)
-                continue
             try:
                 encode: Any = offsets.series.batch if type(offsets) is SeriesOffsets else offsets_batch
                 batches.append((encode(group_id, offsets, version, now, config.compression_codec), on_done))

@@ -1,4 +1,4 @@
-"""How a record is printed: as a line, by a format string, or as an object."""
+"""How a record is printed: the parts that a format string or ``--json`` stands for."""
 
 from __future__ import annotations
 
@@ -10,8 +10,11 @@ import os
 import re
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
+from functools import partial
+from operator import attrgetter
 from typing import NamedTuple
 
+from odradek.cli.records.lines import Part, json_field
 from odradek.cli.records.schema_options import Decode
 from odradek.cli.terminal.table import escaped, escaped_json
 from odradek.client.errors import CommandError
@@ -19,12 +22,13 @@ from odradek.log.records.record import Header, Record
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.inputs.json_text import exact_json
 
-Format = Callable[[TopicPartition, Record], bytes]
+Format = Callable[[TopicPartition], list[Part]]
+"""The parts of the text of a partition's records."""
 
 _TOKEN = re.compile(rb"%(.?)(?:\{([^{}\"%]*)\})?|\\(x[0-9a-fA-F]{2}|[nrt0\\])", re.DOTALL)
 _ESCAPES = {b"n": b"\n", b"r": b"\r", b"t": b"\t", b"0": b"\0", b"\\": b"\\"}
 _SYNONYMS = {"v": "s", "V": "S", "d": "T"}  # rpk's letters for kcat's
-_ENCODER = json.JSONEncoder(ensure_ascii=False)
+_ENCODER = json.JSONEncoder(ensure_ascii=False, default=str)
 _EPOCH = datetime.fromtimestamp(0, UTC)
 _KNOWN = "%t, %p, %o, %T, %T{iso}, %k, %s, %K, %S, %h and %%; %k and %s take {hex} or {base64}"
 
@@ -37,39 +41,45 @@ class Fields(NamedTuple):
     decode_key: Decode | None = None
     decode_value: Decode | None = None
 
-    def text(self, data: bytes | None, decode: Decode | None = None, headers: Sequence[Header] = ()) -> bytes:
+    def text(self, data: bytes | None) -> bytes:
         if data is None:
             return self.null_marker
-        if decode is not None:
-            return escaped_json(exact_json(decode(data, headers), _ENCODER)).encode(errors="backslashreplace")
         return escaped(data.decode(errors="backslashreplace"), keep="\n\t").encode() if self.is_terminal else data
 
-    def headers(self, record: Record) -> bytes:
-        return b",".join(b"%b=%b" % (self.text(name.encode()), self.text(value)) for name, value in record.headers)
+    def headers(self, headers: Sequence[Header]) -> bytes:
+        return b",".join(b"%b=%b" % (self.text(name.encode()), self.text(value)) for name, value in headers)
 
-    def facts(self, partition: TopicPartition, record: Record) -> dict[str, object]:
-        """The object of ``--json``."""
-        return {
-            "topic": partition.topic,
-            "partition": partition.partition,
-            "offset": record.offset,
-            "timestamp": record.timestamp,
-            "key": _json_field(record.key, self.decode_key, record.headers),
-            "value": _json_field(record.value, self.decode_value, record.headers),
-            "headers": [{"key": name, "value": _json_field(value)} for name, value in record.headers],
-        }
+    def part(self, name: str, null: bytes, convert: Callable[[bytes], bytes] | None) -> Part:
+        """The key or the value: as JSON if it has a decoder, else through `convert`."""
+        decode = self.decode_key if name == "key" else self.decode_value
+        if decode is None:
+            return Part(name, null, convert)
+        return Part("record", convert=partial(_decoded, attrgetter(name), decode, null))
 
 
-def _json_field(data: bytes | None, decode: Decode | None = None, headers: Sequence[Header] = ()) -> object:
-    """Text as it is, other bytes as an object of their base64."""
-    if data is None:
-        return None
-    if decode is not None:
-        return decode(data, headers)
-    try:
-        return data.decode()
-    except UnicodeDecodeError:
-        return {"base64": base64.b64encode(data).decode()}
+def _decoded(field: Callable[[Record], bytes | None], decode: Decode, null: bytes, record: Record) -> bytes:
+    if (data := field(record)) is None:
+        return null
+    return escaped_json(exact_json(decode(data, record.headers), _ENCODER)).encode(errors="backslashreplace")
+
+
+def json_format(fields: Fields, more: bytes = b"") -> Format:
+    """An object on a line. `more` has further members, each after a comma."""
+    start = b'{"topic": %b, "partition": %d, "offset": '
+    rest = [
+        *(Part("offset"), Part("text", b', "timestamp": '), Part("timestamp")),
+        *(Part("text", b', "key": '), fields.part("key", b"null", json_field)),
+        *(Part("text", b', "value": '), fields.part("value", b"null", json_field)),
+        *(Part("text", b', "headers": ['), Part("headers", b"", _json_headers), Part("text", b"]%b}\n" % more)),
+    ]
+    return lambda partition: [Part("text", start % (json_field(partition.topic.encode()), partition.partition)), *rest]
+
+
+def _json_headers(headers: Sequence[Header]) -> bytes:
+    pair = b'{"key": %b, "value": %b}'
+    return b", ".join(
+        [pair % (json_field(name.encode()), b"null" if data is None else json_field(data)) for name, data in headers]
+    )
 
 
 def literal(text: str) -> str:
@@ -79,47 +89,52 @@ def literal(text: str) -> str:
 
 def parse_format(text: str, fields: Fields) -> Format:
     """Raises CommandError for an unknown token."""
-    tokens, getters = _tokens(fields), []
-
-    def replace(found: re.Match[bytes]) -> bytes:
+    tokens = _tokens(fields)
+    pieces: list[Part | Callable[[TopicPartition], Part]] = []
+    source, plain, at = os.fsencode(text), b"", 0
+    for found in _TOKEN.finditer(source):
         letter, modifier, escape = found.groups()
+        plain, at = plain + source[at : found.start()], found.end()
         if escape is not None:
-            return _ESCAPES.get(escape) or bytes.fromhex(escape[1:].decode()).replace(b"%", b"%%")
+            plain += _ESCAPES.get(escape) or bytes.fromhex(escape[1:].decode())
+            continue
         if letter == b"%":
-            return b"%" + found[0][1:]
+            plain += found[0][1:]
+            continue
         name = os.fsdecode(letter)
         name = _SYNONYMS.get(name, name) + ("" if modifier is None else f"{{{os.fsdecode(modifier)}}}")
-        if found.string.startswith(b"%h{", found.start()):
+        if source.startswith(b"%h{", found.start()):
             raise CommandError("--format does not take rpk's %h{...}; %h prints all headers", exit_code=2)
         if name not in tokens:
             raise CommandError(f"--format has the unknown token {os.fsdecode(found[0])!r}; it takes {_KNOWN}", 2)
-        getters.append(tokens[name])
-        return b"%b"
+        pieces += [Part("text", plain), tokens[name]] if plain else [tokens[name]]
+        plain = b""
+    pieces.append(Part("text", plain + source[at:]))
+    return lambda partition: [each if isinstance(each, Part) else each(partition) for each in pieces]
 
-    template = _TOKEN.sub(replace, os.fsencode(text))
-    return lambda partition, record: template % tuple([get(partition, record) for get in getters])
 
-
-def _tokens(fields: Fields) -> dict[str, Format]:
-    def encoded(data: bytes | None, encode: Callable[[bytes], bytes]) -> bytes:
-        return fields.null_marker if data is None else encode(data)
-
+def _tokens(fields: Fields) -> dict[str, Part | Callable[[TopicPartition], Part]]:
+    null, shown = fields.null_marker, fields.text if fields.is_terminal else None
     return {
-        "t": lambda partition, _: partition.topic.encode(),
-        "p": lambda partition, _: b"%d" % partition.partition,
-        "o": lambda _, record: b"%d" % record.offset,
-        "T": lambda _, record: b"%d" % record.timestamp,
-        "T{iso}": lambda _, record: _iso(record.timestamp),
-        "k": lambda _, record: fields.text(record.key, fields.decode_key, record.headers),
-        "s": lambda _, record: fields.text(record.value, fields.decode_value, record.headers),
-        "K": lambda _, record: b"%d" % (-1 if record.key is None else len(record.key)),
-        "S": lambda _, record: b"%d" % (-1 if record.value is None else len(record.value)),
-        "h": lambda _, record: fields.headers(record),
-        "k{hex}": lambda _, record: encoded(record.key, binascii.hexlify),
-        "s{hex}": lambda _, record: encoded(record.value, binascii.hexlify),
-        "k{base64}": lambda _, record: encoded(record.key, base64.b64encode),
-        "s{base64}": lambda _, record: encoded(record.value, base64.b64encode),
+        "t": lambda partition: Part("text", partition.topic.encode()),
+        "p": lambda partition: Part("text", b"%d" % partition.partition),
+        "o": Part("offset"),
+        "T": Part("timestamp"),
+        "T{iso}": Part("timestamp", convert=_iso),
+        "k": fields.part("key", null, shown),
+        "s": fields.part("value", null, shown),
+        "K": Part("key", b"-1", _size),
+        "S": Part("value", b"-1", _size),
+        "h": Part("headers", b"", fields.headers),
+        "k{hex}": Part("key", null, binascii.hexlify),
+        "s{hex}": Part("value", null, binascii.hexlify),
+        "k{base64}": Part("key", null, base64.b64encode),
+        "s{base64}": Part("value", null, base64.b64encode),
     }
+
+
+def _size(data: bytes) -> bytes:
+    return b"%d" % len(data)
 
 
 def _iso(timestamp: int) -> bytes:

@@ -3,46 +3,65 @@
 from __future__ import annotations
 
 import os
-import select
-import stat
+from collections.abc import Callable, Iterator
 from typing import BinaryIO
 
-from odradek.cli.records.undecodable import Lenient
+from odradek.cli.records.consuming.formats import Format
+from odradek.cli.records.consuming.receipts import Pipe
+from odradek.cli.records.lines import Part, Renderer
+from odradek.cli.records.undecodable import Undecodable
+from odradek.cli.terminal.output import warn
 from odradek.client.batches import Batch, Fetched, reading
 from odradek.client.errors import CommandError
-from odradek.log.records.batch import RecordBatch
-from odradek.log.records.record_values import record_values
+from odradek.log.records.batch import LOG_APPEND_TIME, RecordBatch
+from odradek.log.records.core import Reader
+from odradek.log.records.record import encode_record, iter_records, reader_of
+from odradek.log.topic_partition import TopicPartition
 from odradek.platform.streams import is_broken_pipe
 
-_WRITE_BYTES = 256 * 1024
+_FAR = 2**62
+"""Beyond every offset delta and every count."""
 
 
 class Printer:
-    """With a `null_marker`, `form` prints only the value and a newline, and whole batches take a faster path."""
+    """If it `is_lenient`, a record that cannot be decoded gets the format `raw`, or is skipped without one.
 
-    def __init__(self, out: BinaryIO, form: Lenient, maximum: int | None, null_marker: bytes | None = None) -> None:
+    `finish` rewrites the text of whole records.
+    """
+
+    def __init__(
+        self,
+        out: BinaryIO,
+        form: Format,
+        maximum: int | None,
+        *,
+        is_lenient: bool = False,
+        raw: Format | None = None,
+        finish: Callable[[bytes], bytes] = lambda text: text,
+    ) -> None:
         self._out = out
         self._form = form
         self._maximum = maximum
-        self._null_marker = null_marker
-        self._pending = bytearray()
-        self._pipe = _watched_pipe(out)
-        self.count = 0
+        self._is_lenient = is_lenient
+        self._raw = raw
+        self._finish = finish
+        self._renderer = Renderer()
+        self.pipe = Pipe(out)
         self.timestamp_type = -1
-        """That of the batch whose record `form` is given; -1 for none."""
-        self.is_closed = False
-        """Whether the reader of the output has exited."""
+        """That of the batch whose record is being rendered; -1 for none."""
         self.failure: CommandError | None = None
         """Why the record after the last printed one could not be read or decoded."""
+
+    @property
+    def count(self) -> int:
+        return self._renderer.count
 
     def room(self) -> int | None:
         """How many more records are printed; None without a maximum."""
         return None if self._maximum is None else self._maximum - self.count
 
     def wants_more(self) -> bool:
-        if self._pipe is not None and self._pipe.poll(0):
-            self.is_closed = True
-        return not self.is_closed and self.failure is None and self.count != self._maximum
+        return not self.pipe.is_closed() and self.failure is None and self.count != self._maximum
 
     def print(self, fetched: Fetched) -> int:
         """Returns the offset before which all records are written. Raises CommandError if writing fails."""
@@ -56,64 +75,69 @@ class Printer:
                 os.dup2(nowhere.fileno(), self._out.fileno())
             if not is_broken_pipe(error):
                 raise CommandError(f"cannot write the records: {error.strerror}") from None
-            self.is_closed = True
+            self.pipe.close()
             return fetched.first
 
     def _print(self, fetched: Fetched) -> int:
-        end = fetched.first
+        end, parts = fetched.first, self._form(fetched.partition)
         try:
             for batch in fetched.batches:
-                if self._print_whole(fetched, batch):
-                    end = batch.last_offset + 1
-                    continue
                 self.timestamp_type = batch.timestamp_type
-                for record in fetched.records(batch):
-                    try:
-                        text = self._form(fetched.partition, record)
-                    except CommandError as error:
-                        raise CommandError(f"{fetched.partition}, offset {record.offset}: {error}") from None
-                    if text is not None:
-                        self._add(text, 1)
-                    end = record.offset + 1
-                    if self.count == self._maximum:
-                        return end
+                with reading(fetched.partition, batch.base_offset):
+                    for base in self._runs(batch):
+                        try:
+                            self._render(fetched, parts, base)
+                        finally:
+                            end = base + self._renderer.done if self._renderer.done else end
+                        if self.count == self._maximum:
+                            return end
         except CommandError as error:
             self.failure = error
             return end
         return fetched.end
 
-    def _print_whole(self, fetched: Fetched, batch: Batch) -> bool:
-        if self._null_marker is None or not isinstance(batch, RecordBatch):
-            return False
-        is_inside = fetched.first <= batch.base_offset and batch.last_offset < fetched.end
-        if not is_inside or (self._maximum is not None and self.count + batch.record_count >= self._maximum):
-            return False
-        with reading(fetched.partition, batch.base_offset):
-            batch.ensure_valid()
-            values = record_values(batch, self._null_marker)
-        self._add(b"\n".join([*values, b""]), len(values))
-        return True
+    def _runs(self, batch: Batch) -> Iterator[int]:
+        """Turn the renderer to a batch, or to each message of the old formats, and yield the base offset."""
+        batch.ensure_valid()
+        if not isinstance(batch, RecordBatch):
+            for each in iter_records(batch):
+                reader = Reader(encode_record(0, 0, each.key, each.value))
+                reader.begin(0, reader.end, 1)
+                self._renderer.begin(reader, each.offset, each.timestamp, False)
+                yield each.offset
+        else:
+            has_deltas = batch.timestamp_type != LOG_APPEND_TIME
+            timestamp = batch.base_timestamp if has_deltas else batch.max_timestamp
+            self._renderer.begin(reader_of(batch), batch.base_offset, timestamp, has_deltas)
+            yield batch.base_offset
 
-    def _add(self, text: bytes, count: int) -> None:
-        self._pending += text
-        self.count += count
-        if len(self._pending) >= _WRITE_BYTES:
-            self._write()
+    def _render(self, fetched: Fetched, parts: list[Part], base: int) -> None:
+        renderer, has_ended = self._renderer, False
+        first, end = (max(-_FAR, min(each - base, _FAR)) for each in (fetched.first, fetched.end))
+        maximum = _FAR if self._maximum is None else min(self._maximum, _FAR)
+        while not has_ended and renderer.count != maximum:
+            try:
+                has_ended = renderer.render(parts, first, end, maximum)
+            except CommandError as error:
+                self._pass(fetched.partition, error)
+            if renderer.is_full():
+                self._write()
+
+    def _pass(self, partition: TopicPartition, error: CommandError) -> None:
+        """Go on after a record that has no text, or raise CommandError."""
+        place = f"{partition}, offset {self._renderer.offset()}"
+        if not (self._is_lenient and isinstance(error, Undecodable)):
+            raise CommandError(f"{place}: {error}") from None
+        warn(f"{place} is {'printed raw' if self._raw else 'skipped'}: {error.reason}")
+        if self._raw is None:
+            self._renderer.skip()
+        else:
+            self._renderer.add(self._raw(partition))
 
     def _write(self) -> None:
-        while self._pending:  # an unbuffered stream may take only a part
-            del self._pending[: self._out.write(self._pending)]
+        rest = memoryview(self._finish(self._renderer.take()))
+        while rest:  # an unbuffered stream may take only a part
+            size = self._out.write(rest)
+            self.pipe.written += size
+            rest = rest[size:]
         self._out.flush()
-
-
-def _watched_pipe(out: BinaryIO) -> select.poll | None:
-    """Reports a pipe whose reader has exited, also while there is nothing to write. Without `poll`, only a write
-    finds that out."""
-    try:
-        if not hasattr(select, "poll") or not stat.S_ISFIFO(os.fstat(out.fileno()).st_mode):
-            return None
-    except (OSError, ValueError):  # a stream in memory
-        return None
-    poller = select.poll()
-    poller.register(out.fileno(), select.POLLERR)
-    return poller

@@ -8,6 +8,7 @@ from odradek.cli.records.consuming.epoch_members import ConsumerMember
 from odradek.cli.records.consuming.fetcher import Fetcher
 from odradek.cli.records.consuming.member import GroupMember
 from odradek.cli.records.consuming.ranges import OffsetFinder, Offsets, Range
+from odradek.cli.records.consuming.receipts import Receipts
 from odradek.cli.records.consuming.subscription import Leaders, Subscription
 from odradek.client.admin.open_transactions import LASTING_MS, stop_notice
 from odradek.client.batches import MAX_WAIT_MS, Fetched
@@ -33,6 +34,7 @@ class Session:
         clock: Clock,
         subscription: Subscription,
         wanted: Range,
+        receipts: Receipts,
         warn: Callable[[str], None],
         member: GroupMember | ConsumerMember | None = None,
         idle_timeout_ms: int | None = None,
@@ -40,6 +42,7 @@ class Session:
         self._client = client
         self._clock = clock
         self._subscription = subscription
+        self._receipts = receipts
         self._warn = warn
         self._member = member
         self.idle_timeout_ms = idle_timeout_ms
@@ -50,7 +53,7 @@ class Session:
         self._initial: set[TopicPartition] = set()
         """The partitions that existed at the start. All records of a later one are new."""
         self._delivered: Offsets = {}
-        """For each assigned partition, the offset after the last record that the caller has taken."""
+        """For each assigned partition, the offset after the last record that the reader of the output has taken."""
         self._committed: Offsets = {}
         self._held = Lasting[tuple[TopicPartition, int]](clock.monotonic_ms, LASTING_MS)
         self._told: Offsets = {}
@@ -94,9 +97,17 @@ class Session:
             self._warn(stop_notice(new, "--read-uncommitted"))
             self._told |= new
 
-    def delivered(self, partition: TopicPartition, offset: int) -> None:
-        """The records before `offset` have been written, so the offset may be committed."""
-        self._delivered[partition] = offset
+    def _take_receipts(self) -> None:
+        """What the reader of the output has taken may be committed."""
+        self._delivered.update((each.partition, each.end) for each in self._receipts.take())
+
+    def drain(self) -> None:
+        """Wait for the reader of the output, if a group depends on it. A slow one may pause for any time."""
+        member, receipts = self._member, self._receipts
+        while member is not None and not receipts.settle(COMMIT_INTERVAL_MS) and not receipts.is_ignored():
+            if member.must_rejoin or not self._commit(member):
+                receipts.hand_over()
+                return
 
     def close(self) -> None:
         """Commit and leave the group."""
@@ -109,16 +120,20 @@ class Session:
                 self._member.leave()
 
     def _maintain(self) -> None:
+        self._take_receipts()
         now, member = self._clock.monotonic_ms(), self._member
         interval_ms = _POLL_MS if self._fetcher.needs_leaders else METADATA_INTERVAL_MS
         if now - self._refreshed_ms >= interval_ms or self._fetcher.out_of_range:
             self._follow_metadata()
         self._restart({each: f"no longer has offset {at}" for each, at in self._fetcher.out_of_range.items()})
         if member is not None and (member.must_rejoin or now - self._committed_ms >= COMMIT_INTERVAL_MS):
+            must_rejoin = member.must_rejoin
+            if must_rejoin:
+                self._receipts.hand_over()
             is_committed = self._commit(member)
             if not is_committed:
                 self._warn(self._commit_failure(member))
-            if not is_committed or member.must_rejoin:
+            if not is_committed or must_rejoin:
                 self._rejoin(member)
 
     def _refresh(self) -> bool:
@@ -148,6 +163,7 @@ class Session:
 
     def _restart(self, reasons: dict[TopicPartition, str]) -> None:
         starts = self._finder.at(reasons, EARLIEST)
+        self._receipts.forget(reasons)
         for partition, reason in reasons.items():
             self._warn(f"{partition} {reason}; continuing at offset {starts[partition]}")
             self._committed.pop(partition, None)
@@ -173,10 +189,12 @@ class Session:
 
     def _unassign(self, partitions: Collection[TopicPartition]) -> None:
         self._fetcher.unassign(partitions)
+        self._receipts.forget(partitions)
         for partition in partitions:
             del self._delivered[partition]
 
     def _commit(self, member: GroupMember | ConsumerMember) -> bool:
+        self._take_receipts()
         self._committed_ms = self._clock.monotonic_ms()
         changed = dict(self._delivered.items() - self._committed.items())
         if changed and not member.commit(changed):

@@ -109,13 +109,13 @@ def elected(zk):
 def test_the_registry_omits_topics_that_are_or_will_be_deleted(elected, deletes_topics):
     elected.create_topic("t", OLD, {0: [1]})
     elected.create_delete_topic("t")
-    registry = ZooKeeperTopics(elected, InlineExecutor(), ManualClock(), deletes_topics=deletes_topics)
+    registry = ZooKeeperTopics(elected, None, InlineExecutor(), ManualClock(), deletes_topics=deletes_topics)
     found = {name: topic.topic_id for name, topic in registry.find(["kept", "t", "gone"], 0, 5).items()}
     assert found == ({"kept": KEPT} if deletes_topics else {"kept": KEPT, "t": OLD})
 
 
 def test_the_registry_confirms_nothing_if_zookeeper_lags_or_fails(elected):
-    registry = ZooKeeperTopics(elected, InlineExecutor(), ManualClock(), deletes_topics=True)
+    registry = ZooKeeperTopics(elected, None, InlineExecutor(), ManualClock(), deletes_topics=True)
     assert registry.find(["kept"], 0, 6) is None
     elected.close()
     assert registry.find(["kept"], 0, 5) is None
@@ -125,7 +125,7 @@ def test_only_the_first_load_waits_for_an_unreachable_zookeeper(elected):
     clock, executor, reads = ManualClock(), InlineExecutor(), []
     clock.wait = lambda condition, timeout_ms: clock.advance(timeout_ms)
     executor.submit = reads.append
-    registry = ZooKeeperTopics(elected, executor, clock, deletes_topics=True)
+    registry = ZooKeeperTopics(elected, None, executor, clock, deletes_topics=True)
     assert [registry.find(["kept"], 0, 5) for _ in range(3)] == [None] * 3
     assert (clock.monotonic_ms(), len(reads)) == (WAIT_MS, 1)
     reads.pop()()

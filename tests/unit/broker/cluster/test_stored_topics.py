@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from odradek.broker.requests import start_gate
+from odradek.broker.requests.gates import start as start_gate
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
@@ -79,7 +79,7 @@ def test_requests_are_held_until_the_last_partition_is_described(restart, ids):
     with restart() as broker:
         for part in ([], [("orders", ids["orders"], [0, 2])], [("other", ids["other"], [0])]):
             describe(broker, *part)
-            assert not broker.context.start_gate.is_open
+            assert broker.context.awaits_metadata
         describe(broker, ("orders", ids["orders"], [1]), leader=-1)
         assert leaders(broker) == {"orders": [1, -1, 1], "other": [1]}
 
@@ -108,7 +108,7 @@ def test_topics_that_no_controller_will_describe_are_not_awaited(restart, ids, z
     znodes.create("/brokers/topics/damaged", json.dumps({"version": 3, "topic_id": 5}).encode())
     with restart() as broker:
         describe(broker, ("orders", ids["orders"], range(3)))
-        assert broker.context.start_gate.is_open
+        assert not broker.context.awaits_metadata
         assert leaders(broker) == {"orders": [1, 1, 1]}
 
 
@@ -116,7 +116,7 @@ def test_a_topic_whose_deletion_is_not_reported_is_removed(restart, ids, znodes)
     with restart() as broker:
         znodes.delete("/brokers/topics/other", recursive=True)
         describe(broker, ("orders", ids["orders"], range(3)))
-        eventually(lambda: broker.context.start_gate.is_open, "the open gate")
+        eventually(lambda: not broker.context.awaits_metadata, "the open gate")
         assert leaders(broker) == {"orders": [1, 1, 1]}
         assert broker.context.metadata_cache.topic_name(ids["other"]) is None
 

@@ -13,14 +13,14 @@ from odradek.broker.quotas.manager import Quotas
 from odradek.broker.replication.leader.isolation import Isolation
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.requests.dispatcher import Dispatcher
+from odradek.broker.requests.parking import Parking
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.requests.registry import HANDLERS
-from odradek.broker.requests.start_gate import StartGate
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.header import RequestHeader, encode_request
 from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest, ControlledShutdownResponse
 from odradek.network.server.requests.connection_info import ConnectionInfo
-from odradek.network.server.requests.request import SEND, START_THROTTLING, Request
+from odradek.network.server.requests.request import Request
 from odradek.timer.clock import ManualClock
 from odradek.timer.metrics import NULL_METRICS
 
@@ -30,18 +30,21 @@ SECOND_NS = 10**9
 
 class Responder:
     def __init__(self) -> None:
-        self.kinds: list[int] = []
+        self.kinds: list[str] = []
         self.now_ns = lambda: 2 * SECOND_NS
 
-    def respond(self, request: Request, kind: int, payload: Any) -> None:
-        self.kinds.append(kind)
+    def send(self, requests: list[Request], frames: Any, error_codes: Any) -> None:
+        self.kinds.append("send" if frames[0] else "no response")
+
+    def start_throttle(self, request: Request, delay_ms: int) -> None:
+        self.kinds.append("throttle")
 
     def is_gone(self, request: Request) -> bool:
         return False
 
 
-@pytest.mark.parametrize(("allowed", "kinds"), [(True, [SEND]), (False, [START_THROTTLING, SEND])])
-def test_only_who_may_act_as_a_broker_is_exempt(allowed: bool, kinds: list[int]) -> None:
+@pytest.mark.parametrize(("allowed", "kinds"), [(True, ["send"]), (False, ["throttle", "send"])])
+def test_only_who_may_act_as_a_broker_is_exempt(allowed: bool, kinds: list[str]) -> None:
     import_handlers()
     clock = ManualClock()
     config = KafkaConfig({"zookeeper.connect": "127.0.0.1:1", "broker.id": "1"})
@@ -49,7 +52,7 @@ def test_only_who_may_act_as_a_broker_is_exempt(allowed: bool, kinds: list[int])
     quotas.on_user("mallory", {"request_percentage": "1"})
     broker: Any = SimpleNamespace(
         action_queue=ActionQueue(),
-        start_gate=StartGate(),
+        parking=Parking(),
         stall_gate=None,
         isolation=Isolation(),
         quotas=quotas,

@@ -10,6 +10,7 @@ import pytest
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.follower.fetch_states import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
+from odradek.broker.replication.follower.session import Answer
 from odradek.log.files.checkpoint import (
     CLEANER_CHECKPOINT,
     HIGH_WATERMARK_CHECKPOINT,
@@ -18,7 +19,6 @@ from odradek.log.files.checkpoint import (
     OffsetCheckpoint,
 )
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.messages.fetch import EpochEndOffset, PartitionData
 from odradek.network.protocol.messages.leader_and_isr import (
     LeaderAndIsrPartitionState,
     LeaderAndIsrRequest,
@@ -81,7 +81,7 @@ def delete_others(broker):
 
 def diverge_others(broker):
     manager = broker.manager
-    answers = dict.fromkeys(OTHERS, PartitionData(diverging_epoch=EpochEndOffset(epoch=0, end_offset=3)))
+    answers = dict.fromkeys(OTHERS, Answer(diverging_epoch=(0, 3)))
     leader = SimpleNamespace(fetch=lambda *_: answers, close=lambda: None)
     side = FollowerSide(manager.partitions, manager.traffic, manager.config.version, lambda _: None)
     fetcher = ReplicaFetcher("fetcher", leader, side, FailedPartitions(), broker.clock, 100, 1 << 20)

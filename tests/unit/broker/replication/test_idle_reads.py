@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from odradek.broker.replication.results import FetchParams, FetchPartitionData, LogReadResult
-from odradek.broker.replication.waiting import reader
+from odradek.broker.requests.fetch import subscriptions
 from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
@@ -32,7 +32,7 @@ def test_a_record_that_comes_between_the_read_and_the_wait_is_answered(
     broker = LeadingBroker(tmp_path)
     broker.lead([1, 2])
     fetch_from(broker.manager, params(), [(TP, wanted(0))], lambda results: None)
-    read = reader.read_entries
+    read = subscriptions.read_entries
 
     def read_then_append(*given: Any) -> Results:
         results = read(*given)
@@ -40,7 +40,7 @@ def test_a_record_that_comes_between_the_read_and_the_wait_is_answered(
         broker.append()
         return results
 
-    monkeypatch.setattr(reader, "read_entries", read_then_append)
+    monkeypatch.setattr(subscriptions, "read_entries", read_then_append)
     answers: list[Results] = []
     fetch_from(broker.manager, params(500), [(TP, wanted(0))], answers.append)
     ((_, result),) = answers[0]

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from unittest import mock
 
 from benchmarks.request_path import DrivenConnection, running_broker, start_embedded
-from odradek.broker.assembly.inline_apis import inline_rule
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.header import RequestHeader, decode_response, encode_request
@@ -76,7 +75,7 @@ class Client:
 class DrivenBroker:
     def __init__(self, server, has_groups):
         self.server, self.context = server, server.context
-        rule = inline_rule(server.context, server.dispatcher.handle)
+        rule = server.dispatcher.inline_rule()
         self.reader = DrivenConnection(server, rule if has_groups else InlineRule(rule.apis))
         self._clients = []
         self._admin = self.client("User:admin")

@@ -1,7 +1,7 @@
 """What a broker remembers of deleted topics."""
 
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot
-from odradek.broker.requests.hold_purgatory import MAX_AGE_NS, MAX_ENTRIES, Deletions
+from odradek.broker.requests.hold_limits import MAX_AGE_NS, MAX_ENTRIES, Deletions
 from odradek.timer.clock import ManualClock
 
 

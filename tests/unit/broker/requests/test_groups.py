@@ -6,7 +6,7 @@ import os
 import pytest
 
 from odradek.broker.replication.leader import partition_reads
-from odradek.broker.requests.fetch.wire import MAX_COPIED_BYTES
+from odradek.broker.requests.fetch.readers import MAX_COPIED_BYTES
 from odradek.broker.security.acl.bindings import (
     ALLOW,
     LITERAL,

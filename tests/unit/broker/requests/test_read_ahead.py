@@ -5,7 +5,8 @@ from unittest import mock
 
 import pytest
 
-from odradek.broker.requests.produce import turn as produce_groups
+from odradek.broker.api import produce as handler
+from odradek.broker.requests.produce import appending
 from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.records.compression.codecs import Codec
 from odradek.network.protocol.errors import ErrorCode as E
@@ -120,7 +121,7 @@ def test_without_memory_no_write_is_checked_twice(broker, topic, monkeypatch):
     client = broker.client()
     for _ in range(6):
         produce(client, topic)
-    with mock.patch.object(produce_groups, "admit", wraps=produce_groups.admit) as admit:
+    with mock.patch.object(handler, "admit", wraps=handler.admit) as admit:
         assert (appended(broker, client, topic), admit.call_count) == (6, 6)
 
 
@@ -143,7 +144,7 @@ def test_the_later_commit_wins_whatever_becomes_of_earlier_ones(broker, topic, e
     client.send(OffsetFetchRequest(group_id=topic, topics=None, require_stable=True), 7)
     assert appended(broker, client, OFFSETS_TOPIC) == start + 2
     key, waits = broker.partition(OFFSETS_TOPIC).topic_partition, broker.context.replica_manager.delayed.produce
-    for wait in [each for lists in waits.watch_lists for each in lists.get(key, ())][:expired]:
+    for wait in list(waits.by_key.get(key, ()))[:expired]:
         wait.run()
     follow(broker, OFFSETS_TOPIC, start + 3)
     assert [committed(client) for _ in range(3)] == [E.REQUEST_TIMED_OUT] * expired + [E.NONE] * (3 - expired)
@@ -153,7 +154,7 @@ def test_the_later_commit_wins_whatever_becomes_of_earlier_ones(broker, topic, e
 @pytest.fixture
 def appends(broker):
     appender = broker.context.replica_manager.appender
-    with mock.patch.object(appender, "append_run", wraps=appender.append_run) as spy:
+    with mock.patch.object(appender, "_append_run", wraps=appender._append_run) as spy:
         yield spy
 
 
@@ -178,12 +179,12 @@ def test_commits_that_arrive_together_share_an_append_and_the_last_wins(broker, 
 
 
 def test_a_handler_that_fails_after_its_first_response_leaves_no_successor_waiting(broker, topic, monkeypatch, caplog):
-    def finish_one(context, produces, waits, finish=produce_groups.finish):
-        finish(context, produces[:1], waits)
+    def respond_to_one(context, produces, respond=appending.respond):
+        respond(context, produces[:1])
         raise RuntimeError("a bug")
 
     client, used = broker.client(), broker.context.read_ahead.memory.used
-    monkeypatch.setattr(produce_groups, "finish", finish_one)
+    monkeypatch.setattr(appending, "respond", respond_to_one)
     for _ in range(3):
         produce(client, topic, partition=1)
     broker.turn(client)

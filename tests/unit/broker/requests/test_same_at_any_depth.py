@@ -1,12 +1,14 @@
 """Mixed requests that are sent ahead, cut at any byte, leave the same logs and responses at depth 1 and the default."""
 
 import contextlib
+import uuid
 from pathlib import Path
 from random import Random
 
 import pytest
 
 from odradek.controller.topic_names import OFFSETS_TOPIC
+from odradek.network.protocol import uuids
 from odradek.network.protocol.header import RequestHeader, encode_request
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
@@ -47,7 +49,9 @@ def brokers(tmp_path_factory):
         ):
             for broker in (one, default):
                 for name in (ORDERS, *TOPICS):
-                    create_topic(broker, name, len(PARTITIONS), TOPICS.get(name))
+                    with pytest.MonkeyPatch.context() as same_id:  # it is stored with the offsets
+                        same_id.setattr(uuids, "random_uuid", lambda _, name=name: uuid.uuid5(uuid.NAMESPACE_OID, name))
+                        create_topic(broker, name, len(PARTITIONS), TOPICS.get(name))
                 for each in REPLICATED:
                     broker.set_leader(*each, 1, [1, 2])
             yield one, default

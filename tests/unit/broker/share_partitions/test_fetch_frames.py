@@ -1,60 +1,68 @@
-"""The encoder of ShareFetch responses without errors, and of a coordinator's batch, beside the general ones."""
+"""The frame of a ShareFetch response, whose row has records, errors, a leader and a throttle time."""
 
-from random import Random
+from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
-from odradek.broker.api.share_fetch import _encode_success
-from odradek.broker.coordinators.coordinator_log import plain_batch
+from odradek.broker.api.share_fetch import _respond
+from odradek.broker.coordinators.share.persister import ShareKey
 from odradek.broker.share_partitions.partition import Acquired
-from odradek.log.records.batch import NO_SEQUENCE
-from odradek.log.records.record import BatchBuilder, encode_record
-from odradek.network.protocol.header import RequestHeader, encode_response
-from odradek.network.protocol.messages.share_fetch import (
-    AcquiredRecords,
-    LeaderIdAndEpoch,
-    PartitionData,
-    ShareFetchableTopicResponse,
-    ShareFetchResponse,
-)
+from odradek.network.protocol.api import API, ApiKey
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.header import RequestHeader, decode_response
+from odradek.network.server.requests.request import Request
+from tests.support.rows import row_of
+
+TOPIC = b"t" * 16
+SERVED, ACKNOWLEDGED, MOVED, REFUSED = (ShareKey("queue", TOPIC, index) for index in range(4))
 
 
-class Records(bytes):
-    size = property(len)
+class Records:
+    fd, position, size, is_released = 3, 0, 5, False
+
+    def read(self):
+        return b"batch"
+
+    def release(self):
+        self.is_released = True
 
 
-def a_partition(random):
-    ranges = [(first, first + 4, random.randrange(1, 9)) for first in range(0, random.choice((5, 15, 700)), 5)]
-    records = Records(random.randbytes(random.choice((61, 126, 127, 20_000))))
-    return random.randrange(1 << 20), random.choice((None, Acquired(records, ranges, 0)))
+def respond(version, records, reason):
+    """The request, and the frame and the error codes that its connection is given."""
+    raw = Request.__new__(Request)
+    raw.spec, raw.header = API[ApiKey.SHARE_FETCH], RequestHeader(ApiKey.SHARE_FETCH, version, 7)
+    raw.responder, raw.connection = Mock(), Mock()
+    call = Mock(raw=raw, throttle_time_ms=250)
+    call.broker.share_settings.of().lock_duration_ms = 30_000
+    call.broker.replica_manager.partitions.get.return_value = SimpleNamespace(leader_id=2, leader_epoch=9)
+    call.broker.metadata_cache.broker_node = lambda id_, _: {2: SimpleNamespace(id=2, host="h", port=1, rack=None)}.get(
+        id_
+    )
+    results = {SERVED: Acquired(records, [(0, 4, 1)], 0), MOVED: ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "moved")}
+    acknowledged = {SERVED: None, ACKNOWLEDGED: ApiError(ErrorCode.INVALID_RECORD_STATE, reason)}
+    _respond(call, Mock(), acknowledged, {REFUSED: ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, "no")}, results)
+    call.charge_fetch.assert_called_once_with(5)
+    call.start_throttle.assert_called_once_with(250)
+    _, (frame,), error_codes = raw.responder.send.call_args.args
+    return raw, frame, error_codes
 
 
-def partition_data(index, acquired):
-    data = PartitionData(partition_index=index, current_leader=LeaderIdAndEpoch(leader_id=-1, leader_epoch=-1))
-    if acquired is not None:
-        data.records = bytes(acquired.records)
-        data.acquired_records = [
-            AcquiredRecords(first_offset=first, last_offset=last, delivery_count=count)
-            for first, last, count in acquired.ranges
-        ]
-    return data
+@pytest.mark.parametrize("version", [1, 2])
+def test_each_partition_has_its_outcome(version):
+    raw, (before, records, after), error_codes = respond(version, Records(), "late")
+    response = decode_response(raw.header, (before + records.read() + after)[4:])
+    partitions = [
+        (3, ErrorCode.TOPIC_AUTHORIZATION_FAILED, "no", 0, None, (-1, -1), b"", []),
+        (0, 0, None, 0, None, (-1, -1), b"batch", [(0, 4, 1)]),
+        (2, ErrorCode.NOT_LEADER_OR_FOLLOWER, "moved", 0, None, (2, 9), b"", []),
+        (1, 0, None, ErrorCode.INVALID_RECORD_STATE, "late", (-1, -1), b"", []),
+    ]
+    assert row_of(response) == (250, 0, None, 30_000, [(TOPIC, partitions)], [(2, "h", 1, None)])
+    assert error_codes == raw.spec.error_codes(response)
 
 
-@pytest.mark.parametrize("version", range(ShareFetchResponse.MIN_VERSION, ShareFetchResponse.MAX_VERSION + 1))
-def test_a_response_without_errors_equals_the_codec(version):
-    random, header = Random(version), RequestHeader(ShareFetchResponse.API_KEY, version, 77, "c")
-    for sizes in ([], [1], [1], [1], [2], [3, 1, 4], [127], [1] * 127):
-        topics = [(random.randbytes(16), [a_partition(random) for _ in range(size)]) for size in sizes]
-        responses = [
-            ShareFetchableTopicResponse(topic_id=topic_id, partitions=[partition_data(*each) for each in partitions])
-            for topic_id, partitions in topics
-        ]
-        expected = encode_response(header, ShareFetchResponse(acquisition_lock_timeout_ms=30_000, responses=responses))
-        assert b"".join(_encode_success(77, 30_000, topics)) == expected
-
-
-@pytest.mark.parametrize("value", [None, b"value"])
-def test_a_batch_of_share_state_equals_the_general_builder(value):
-    builder = BatchBuilder()
-    builder.append(1_234, b"key", value)
-    assert plain_batch(encode_record(0, 0, b"key", value), 1, 1_234, NO_SEQUENCE) == builder.build()
+def test_a_response_that_cannot_be_encoded_releases_its_records_and_closes_the_connection():
+    _, frame, _ = respond(1, records := Records(), "x" * 40_000)
+    assert frame is None
+    assert records.is_released

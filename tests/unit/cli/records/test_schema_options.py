@@ -4,7 +4,8 @@ import click
 import pytest
 from confluent_kafka.schema_registry import Schema
 
-from odradek.cli.records.produce_input import BadLine, TextFormat, parse_json
+from odradek.cli.records.lines import TextFormat
+from odradek.cli.records.produce_input import BadLine, parse_json
 from odradek.cli.records.schema_options import decoders, decoding_options, encoders, encoding_options
 from odradek.client.errors import CommandError
 from odradek.network.http_client import basic_credentials

@@ -1,10 +1,11 @@
 """`odradek remote rebuild`, `accept` and `displace`, on a store without intents."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
-from odradek.log.remote.intent import Divergence, Intent, load_intent, save_intent
+from odradek.log.remote.intent import Divergence, Intent, accept_settings, load_intent, save_intent
 from odradek.log.remote.manifest_format import load
 from odradek.log.remote.store.layout import id_text, part_file
 from tests.support.commands import run
@@ -70,6 +71,20 @@ def test_accept_shows_the_difference(store):
     save_intent(store, PLACE, Intent(settings={"retention.ms": "-1"}, doubted={"retention.ms": "5"}), None)
     assert "retention.ms is 5, and was -1" in remote("accept", PLACE.topic, "--force").out
     assert load_intent(store, PLACE).intent.is_accepted
+
+
+def test_accept_outlasts_an_upload_between_its_read_and_its_write(store, monkeypatch):
+    intent, version = save_intent(store, PLACE, Intent(doubted={"retention.ms": "5"}), None)
+
+    def accept_after_an_upload(store, place, recorded):
+        if recorded.version == version:
+            save_intent(store, place, replace(intent, uploads=("next",)), version)
+        accept_settings(store, place, recorded)
+
+    monkeypatch.setattr("odradek.cli.remote.recovery.accept_settings", accept_after_an_upload)
+    assert remote("accept", PLACE.topic, "--force").code == 0
+    found = load_intent(store, PLACE).intent
+    assert (found.is_accepted, found.uploads) == (True, ("next",))
 
 
 @pytest.mark.parametrize("option", ["--topic-id=wrong", "--cluster-id=wrong"])

@@ -185,6 +185,17 @@ def test_tombstones_go_after_the_horizon(harness: Harness) -> None:
     assert _pairs(log) == [(1, b"b", b"2")]
 
 
+def test_a_horizon_beyond_64_bits_is_the_largest_timestamp(harness: Harness) -> None:
+    harness.config = replace(harness.config, delete_retention_ms=2**63 - 1)
+    log = _open(harness)
+    _put(log, (b"a", b"1"), (b"a", None), timestamp=0)
+    log.roll()
+    _clean(log, harness)
+    (batch,) = iter_batches(log.segments[0].records.range(0, log.segments[0].size).read())
+    assert batch.delete_horizon_ms == 2**63 - 1
+    assert [(record.value, record.timestamp) for record in iter_records(batch)] == [(None, 0)]
+
+
 def test_records_without_a_key_go(harness: Harness) -> None:
     log = _open(harness)
     _put(log, (None, b"1"), (b"k", b"2"))

@@ -13,6 +13,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from odradek.log.cleaner import offset_map
+from odradek.log.cleaner.key_table import KeyTable
 from odradek.log.cleaner.offset_map import OffsetMap
 from tests.support.platforms import linux_only
 
@@ -74,17 +76,23 @@ def test_long_keys_take_no_more_slots_than_short_ones(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("filler", [b"", bytes(1 << 20)], ids=["in memory", "in the file"])
-def test_a_key_is_not_taken_for_another_with_the_same_hash(tmp_path: Path, filler: bytes) -> None:
+def test_a_key_is_not_taken_for_another_with_the_same_hash(tmp_path, monkeypatch, filler) -> None:
+    tables = []
+    monkeypatch.setattr(offset_map, "KeyTable", lambda slots, recent: tables.append(slots) or KeyTable(slots, recent))
     offsets = OffsetMap(24 * 4, str(tmp_path))
+    (table,) = tables
     offsets.put(b"first", 1)
     offsets.put(filler, 2)
     offsets.put(b"last", 3)
-    stored = next(index for index in range(0, 8, 2) if offsets._table[index + 1] == 1)
-    position = offsets._table[stored] % (1 << 40)
+    stored = next(index for index in range(0, 8, 2) if table[index + 1] == 1)
+    position = table[stored] % (1 << 40)
     for other in (b"firsT", b"firs", b"first\0"):
         for index in range(0, 8, 2):
-            offsets._table[index] = hash(other) % (1 << 64) >> 40 << 40 | position
+            table[index] = hash(other) % (1 << 63) >> 40 << 40 | position
         assert offsets.get(other) == -1
+    for index in range(0, 8, 2):
+        table[index], table[index + 1] = hash(b"first") % (1 << 63) >> 40 << 40 | position, 1
+    assert offsets.get(b"first") == 1
 
 
 def test_on_a_full_disk_long_keys_fill_the_memory_and_one_always_fits(monkeypatch: pytest.MonkeyPatch) -> None:

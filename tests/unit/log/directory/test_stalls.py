@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.broker.replication.partitions import Partitions
-from odradek.broker.requests.gates.stalled_disks import StallGate
+from odradek.broker.requests.gates import stalled_disks
 from odradek.log.directory.admission import CHECK_MS, GO, MAX_LATE_KEYS, READERS, REFUSE, RULES, WAIT, State, Use
 from odradek.log.directory.log_dir import Lane
 from odradek.log.directory.watch import DiskWatch
@@ -269,7 +269,7 @@ def test_work_for_a_taken_lock_keeps_its_order_and_waits_for_no_other_lock(watch
 def test_control_requests_for_a_directory_with_a_full_queue_are_left_to_be_repeated(watch):
     partitions, over = Partitions(lambda *_: True), threading.Event()
     partitions.availability.disks = watch
-    gate = StallGate(SimpleNamespace(stall_gate=None, replica_manager=SimpleNamespace(partitions=partitions)))
+    broker = SimpleNamespace(replica_manager=SimpleNamespace(partitions=partitions))
 
     def refused(topic):
         state = leader_and_isr.LeaderAndIsrPartitionState(topic_name=topic)
@@ -280,8 +280,8 @@ def test_control_requests_for_a_directory_with_a_full_queue_are_left_to_be_repea
             (ApiKey.STOP_REPLICA, stop_replica.StopReplicaRequest(ungrouped_partitions=[stopped])),
         ):
             call = SimpleNamespace(header=SimpleNamespace(api_key=key), request=request, version=0, raw=None)
-            call.close_connection = lambda key=key: closed.append(key)
-            assert gate.takes(call) == (key in closed)
+            call.broker, call.close_connection = broker, lambda key=key: closed.append(key)
+            assert stalled_disks.takes(call) == (key in closed)
         return len(closed)
 
     keys = [TopicPartition("late", number) for number in range(MAX_LATE_KEYS // 10)]

@@ -149,9 +149,9 @@ def test_checksums_that_have_passed_rest_and_those_that_fail_do_not(harness, log
 def test_cuts_under_a_reader_are_no_damage(log, monkeypatch, cuts):
     ends, search = [8, 10, 11][:cuts], LogSegment.translate_offset
 
-    def search_during_a_cut(segment, offset):
+    def search_during_a_cut(segment, *arguments):
         if not ends:
-            return search(segment, offset)
+            return search(segment, *arguments)
         with monkeypatch.context() as patch:
             patch.setattr(LogSegment, "translate_offset", search)
             cut_tail(log, ends.pop())

@@ -75,6 +75,7 @@ def _is_there(pid: int) -> bool:
 @pytest.fixture
 def opened(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[], int]:
     """How many files and sockets the test has open, beyond those of its beginning."""
+    monkeypatch.setenv("TMPDIR", str(tmp_path))  # a Python without files in memory puts them there
     before = open_files(tmp_path)
     sockets: list[socket.socket] = []
 

@@ -11,8 +11,9 @@ from odradek.log.config import LogConfig
 from odradek.log.deletion.cuts import cut_tail
 from odradek.log.errors import StorageError
 from odradek.log.partition.follower_appends import append_unflushed
-from odradek.log.partition.leader_appends import MAX_BATCHES_PER_WRITE, Run, write_run
+from odradek.log.partition.leader_appends import Run, write_run
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
+from odradek.log.partition.shared_write import MAX_BATCHES_PER_WRITE
 from odradek.log.producers.state import ProducerStateManager
 from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import MAX_INT32, RecordBatch
@@ -20,7 +21,7 @@ from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.segments import file_records
 from tests import sized
-from tests.support.appends import append_as_leader, append_run
+from tests.support.appends import append_as_leader, append_run, checked
 from tests.unit.log.harness import Harness, append, batch, contents, segment_bases
 
 CLIENT, COORDINATOR = AppendOrigin.CLIENT, AppendOrigin.COORDINATOR
@@ -281,7 +282,7 @@ def test_the_work_for_a_batch_does_not_grow_with_the_number_of_writes(tmp_path):
     def lookups(count):
         hashed.clear()
         run = Run(CLIENT, lambda _: False)
-        run.add([(Counted(), bytes(batch(b"v"))) for _ in range(count)], log)
+        run.batches = {Counted(): checked(log, bytes(batch(b"v"))) for _ in range(count)}
         write_run(log, run, run.batches, 0)
         return len(hashed)
 

@@ -10,7 +10,6 @@ from odradek.log.errors import DecompressionError, InvalidRecordError, RecordToo
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression.codecs import Codec, compress
 from odradek.log.records.record import BatchBuilder, Record, iter_keys, iter_records
-from odradek.log.records.varint import decode_varint, decode_varlong, encode_varint, encode_varlong
 from tests import sized
 from tests.support.batches import build_batch
 
@@ -51,46 +50,6 @@ def test_damaged_payloads_raise_only_our_errors(given_records: list[Record], cod
         list(iter_records(RecordBatch(built)))
     with contextlib.suppress(InvalidRecordError, DecompressionError, RecordTooLargeError):
         list(iter_keys(RecordBatch(built)))
-
-
-@given(st.integers(-(2**31), 2**31 - 1))
-def test_varints(value: int) -> None:
-    encoded = encode_varint(value)
-    assert decode_varint(encoded, 0) == (value, len(encoded))
-
-
-@given(st.integers(-(2**63), 2**63 - 1))
-def test_varlongs(value: int) -> None:
-    encoded = encode_varlong(value)
-    assert decode_varlong(encoded, 0) == (value, len(encoded))
-
-
-@pytest.mark.parametrize(
-    ("value", "encoded"),
-    [
-        (0, "00"),
-        (-1, "01"),
-        (1, "02"),
-        (-2, "03"),
-        (63, "7e"),
-        (-64, "7f"),
-        (64, "8001"),
-        (300, "d804"),
-        (2**31 - 1, "feffffff0f"),
-        (-(2**31), "ffffffff0f"),
-    ],
-)
-def test_known_varints(value: int, encoded: str) -> None:
-    assert encode_varint(value).hex() == encoded
-
-
-def test_varints_that_are_too_long_or_cut_off() -> None:
-    for data in (b"\xff\xff\xff\xff\xff\x01", b"\x80", b""):
-        with pytest.raises(InvalidRecordError):
-            decode_varint(data, 0)
-    for data in (b"\xff" * 10 + b"\x01", b"\x80", b""):
-        with pytest.raises(InvalidRecordError):
-            decode_varlong(data, 0)
 
 
 def _batch_of(payload: bytes, count: int, codec: int = 0) -> RecordBatch:

@@ -6,8 +6,7 @@ from odradek.log.deletion.retention import delete_old_segments
 from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.remote.intent import Contradiction, accept_settings, allow_displacing, load_intent
 from odradek.log.remote.leader.retention import delete_uploaded_segments
-from odradek.log.remote.leader.takeover import EPOCH_MARGIN
-from odradek.log.remote.leader.writer import Deposed
+from odradek.log.remote.leader.writer import EPOCH_MARGIN, Deposed
 from odradek.log.remote.manifest_format import load_displaced
 from odradek.log.remote.rebuilding import plan_rebuild
 from odradek.log.remote.store.interface import Conflict, StoreError
@@ -202,14 +201,23 @@ def test_a_leader_that_is_behind_continues_after_the_store_in_a_later_epoch(repl
     with pytest.raises(Deposed):
         b.upload()
     assert (b.is_serving, b.wanted_epoch, a.store.objects) == (False, wanted, before)
-    assert b.lead(wanted).upload().is_serving
+    b.lead(wanted)
+    if kept or wanted > EPOCH_MARGIN:  # it may belong to a copy of the cluster
+        with pytest.raises(Contradiction, match="odradek remote accept"):
+            b.upload()
+        assert b.is_serving
+        accept(b)
+    assert b.upload().is_serving
     assert b.write(1).upload().remote_values() == values(1, 0, 4) + values(5, 4, 6) + values(wanted, 6, 7)
 
 
 def test_a_leader_that_is_behind_keeps_its_copy_of_a_missing_object(replica, tmp_path):
     a = replica().lead(0).write(2, 2).upload()
     remove_segment(a, 0)
-    assert replica().follow(a, 2).lead(1).upload().log.log_end_offset == 4
+    b = replica().follow(a, 2).lead(1)
+    with pytest.raises(Contradiction, match="odradek remote accept"):
+        b.upload()
+    assert b.log.log_end_offset == 4
     assert list(tmp_path.glob("b/**/*.salvaged"))
 
 

@@ -12,7 +12,8 @@ from odradek.broker.config.kafka_config import KafkaConfig, read_properties
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.monitoring.http.login import Login
 from odradek.cli.connection.client_settings import read_settings
-from odradek.cli.records.produce_input import LineReader, TextFormat
+from odradek.cli.records.lines import TextFormat
+from odradek.cli.records.produce_input import LineReader
 from odradek.cli.replicas.reassignment_files import read_reassignment, read_topics
 from odradek.cli.terminal import config_texts
 from odradek.client.errors import CommandError

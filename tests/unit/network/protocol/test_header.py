@@ -35,9 +35,7 @@ def test_headers_of_every_version(key: int) -> None:
 def test_versions_of_headers() -> None:
     fetch, versions = API[ApiKey.FETCH], API[ApiKey.API_VERSIONS]
     assert [fetch.request_header_version(v) for v in (0, 11, 12)] == [1, 1, 2]
-    assert [fetch.response_header_version(v) for v in (0, 11, 12)] == [0, 0, 1]
     assert [versions.request_header_version(v) for v in (2, 3, 4)] == [1, 2, 2]
-    assert [versions.response_header_version(v) for v in (2, 3, 4)] == [0, 0, 0]
     shutdown = API[ApiKey.CONTROLLED_SHUTDOWN]
     assert [shutdown.request_header_version(v) for v in range(4)] == [0, 1, 1, 2]
 

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from odradek.network.protocol.codec.encoding import COPY_BELOW
 from odradek.network.protocol.codec.primitives import as_buffer
 from odradek.network.protocol.header import (
     RequestHeader,
@@ -14,7 +15,6 @@ from odradek.network.protocol.header import (
     encode_response,
     encode_response_parts,
 )
-from odradek.network.protocol.message import COPY_BELOW
 from odradek.network.protocol.messages.fetch import FetchableTopicResponse, FetchResponse, PartitionData
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.support.versions import versions_of

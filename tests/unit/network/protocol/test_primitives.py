@@ -11,12 +11,12 @@ from kio.schema.errors import ErrorCode as KioErrorCode
 
 from odradek.network.protocol.codec.primitives import (
     decode_numbers,
-    decode_unsigned_varint,
     encode_numbers,
     encode_tags,
     encode_unsigned_varint,
 )
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
+from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from odradek.network.protocol.uuids import ONE_UUID, ZERO_UUID, from_text, new_uuid, to_text
 from odradek.timer.chance import SeededChance, SystemChance
 
@@ -24,7 +24,7 @@ from odradek.timer.chance import SeededChance, SystemChance
 @given(st.integers(0, (1 << 32) - 1))
 def test_unsigned_varints(value: int) -> None:
     data = encode_unsigned_varint(value)
-    assert decode_unsigned_varint(b"#" + data + b"#", 1) == (value, 1 + len(data))
+    assert ListGroupsRequest.decode(b"\1" + data + b"\1#", 3).unknown_tags == {value: b"#"}
     assert len(data) == max(1, -(-value.bit_length() // 7))
 
 
@@ -39,7 +39,7 @@ def test_known_varints(value: int, data: str) -> None:
 @pytest.mark.parametrize("data", ["", "80", "ffff", "ffffffff10", "ffffffffff0f", "808080808000"])
 def test_bad_varints(data: str) -> None:
     with pytest.raises(ProtocolError):
-        decode_unsigned_varint(bytes.fromhex(data), 0)
+        ListGroupsRequest.decode(b"\1" + bytes.fromhex(data) + b"\0", 3)
 
 
 @pytest.mark.parametrize("value", [-1, 1 << 32])

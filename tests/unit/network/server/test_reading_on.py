@@ -154,3 +154,15 @@ def test_the_requests_of_a_lost_connection_count_until_they_end(ends):
     server.shutdown()
     broker.end(0)
     assert broker.released == [1, 0]
+
+
+def test_the_time_that_a_request_was_parked_does_not_count_as_that_of_its_handler(ends):
+    """A request quota is charged from `dequeued_ns` on."""
+    broker, client, _ = ends
+    client.send(produce_frame(0))
+    broker.stays_at(1)
+    (request,) = broker.requests
+    request.dequeued_ns, resumed_ns = request.received_ns, request.responder.now_ns()
+    request.dispatch_again()
+    broker.stays_at(2)
+    assert request.dequeued_ns >= resumed_ns

@@ -8,7 +8,7 @@ import pytest
 
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages.produce import ProduceResponse
-from odradek.network.server.requests.inline import InlineRule, at_most
+from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.requests.request import Request
 from odradek.network.socket_wrappers import ConnectionFailed
 from tests.support.polling import eventually
@@ -76,7 +76,7 @@ def test_only_one_request_of_a_connection_is_in_flight(servers: Servers, broker:
 
 
 def test_large_requests_leave_the_processor(servers: Servers, broker: EchoBroker) -> None:
-    server = servers.start(broker, inline=InlineRule({0: at_most(1000)}))
+    server = servers.start(broker, inline=InlineRule({0: lambda request: request.size <= 1000}))
     client = servers.connect(server)
     for size in (10, 2000):
         client.send(produce_frame(1, size=size))

@@ -4,15 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import random
-import subprocess
-import sys
-from pathlib import Path
 
 import pyarrow as pa
 import pytest
 
 from odradek.log.records.old_formats import encode_message
-from odradek.spark_jobs.records import decode_loop
 from odradek.spark_jobs.records.decoder import CorruptBatchError, Decoder
 from tests import sized
 
@@ -97,22 +93,16 @@ def test_a_count_that_the_batch_can_not_hold_is_refused() -> None:
         list(Decoder("t", 0, 0, 10, ("offset",)).decode(bytes(data)))
 
 
-def test_without_llvmlite_the_same_batches_come_out() -> None:
-    root = Path(__file__).resolve().parents[4]
-    code = (
-        "import sys; sys.modules['llvmlite'] = None\n"
-        "from odradek.spark_jobs.records import decode_loop as walk\n"
-        "from odradek.spark_jobs.records.decoder import Decoder\n"
-        "assert not walk.COMPILED\n"
-        f"data = bytes.fromhex('{(at(0, DATA) + at(1, COMMIT) + at(2, DATA)).hex()}')\n"
-        f"print([r for b in Decoder('t', 0, 0, 9, {ALL!r}).decode(data) for r in b.to_pylist()])\n"
-    )
-    plain = subprocess.run(
-        [sys.executable, "-W", "ignore", "-c", code], cwd=root, capture_output=True, text=True, timeout=60, check=True
-    )
-    data = at(0, DATA) + at(1, COMMIT) + at(2, DATA)
-    expected = [row for batch in Decoder("t", 0, 0, 9, ALL).decode(data) for row in batch.to_pylist()]
-    assert plain.stdout.strip() == str(expected)
+def test_an_error_names_the_batch_whose_records_are_damaged() -> None:
+    damaged = DATA[:61] + b"\x7e" + DATA[62:]
+    with pytest.raises(CorruptBatchError, match="t-0, batch at offset 6: the records cannot be parsed"):
+        rows(Decoder("t", 0, 0, 10, ALL), at(5, DATA) + at(6, damaged) + at(7, DATA))
+
+
+def test_the_time_of_the_append_counts_only_for_its_batch() -> None:
+    appended = DATA[:22] + b"\x08" + DATA[23:35] + (9000).to_bytes(8, "big") + DATA[43:]
+    found = rows(Decoder("t", 0, 1, 10, ALL), at(0, DATA) + at(1, appended) + at(2, DATA))
+    assert [(row["timestampType"], row["timestamp"].timestamp()) for row in found] == [(1, 9), (0, 1_700_000_000)]
 
 
 @pytest.mark.parametrize("codec", ["none", "gzip", "snappy", "lz4", "zstd"])
@@ -156,7 +146,6 @@ def test_batches_of_any_size_and_codec_equal_the_record_iterator(codec: str, per
     ]
     assert found == expected
     assert decoder.next_offset == offset
-    assert decode_loop.COMPILED
 
 
 @pytest.mark.parametrize(

@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import random
-import subprocess
-import sys
-from pathlib import Path
 
 import numpy as np
 import pyarrow as pa
@@ -14,7 +11,6 @@ import pytest
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import iter_records
-from odradek.spark_jobs.records.encode_loop import hash_keys
 from odradek.spark_jobs.records.encoder import Columns, Headers, RowError, Slices, encode_batches
 from tests.support.batches import iter_batches
 
@@ -123,42 +119,9 @@ def test_a_header_without_key_is_refused() -> None:
 )
 def test_keys_are_hashed_as_kafkas_clients_do(key: bytes, hashed: int) -> None:
     slices = Slices.of(pa.array([b"in front", key, None], pa.binary()))
-    hashes = np.empty(3, np.int64)
-    hash_keys(slices.data, slices.edges, hashes)
+    hashes = slices.hashes()
     assert hashes[1] == hashed & 0x7FFFFFFF
     assert hashes[2] == -1
-
-
-def test_without_llvmlite_the_same_bytes_come_out() -> None:
-    code = (
-        "import sys; sys.modules['llvmlite'] = None\n"
-        "import numpy as np\n"
-        "from tests.unit.spark_jobs.records.test_encoder import columns_of, made_up_rows\n"
-        "from odradek.spark_jobs.records.loops import compiled\n"
-        "from odradek.spark_jobs.records.encoder import encode_batches\n"
-        "from odradek.spark_jobs.records.encode_loop import hash_keys\n"
-        "assert not compiled.COMPILED\n"
-        "columns = columns_of(made_up_rows(200, 1), 2)\n"
-        "hashes = np.empty(200, np.int64)\n"
-        "hash_keys(columns.keys.data, columns.keys.edges, hashes)\n"
-        "print(hashes.tolist())\n"
-        "for batch in encode_batches(columns, np.arange(200), 4000, 0):\n"
-        "    batch.stamp(1, 2, 3)\n"
-        "    print(bytes(batch.data).hex())\n"
-    )
-    root = Path(__file__).resolve().parents[4]
-    plain = subprocess.run(
-        [sys.executable, "-c", code], cwd=root, capture_output=True, text=True, timeout=60, check=False
-    )
-    assert plain.returncode == 0, plain.stderr
-    columns = columns_of(made_up_rows(200, 1), 2)
-    hashes = np.empty(200, np.int64)
-    hash_keys(columns.keys.data, columns.keys.edges, hashes)
-    lines = [str(hashes.tolist())]
-    for batch in encode_batches(columns, np.arange(200), 4000, Codec.NONE):
-        batch.stamp(1, 2, 3)
-        lines.append(bytes(batch.data).hex())
-    assert plain.stdout.splitlines() == lines
 
 
 @pytest.mark.parametrize("codec", [Codec.NONE, Codec.LZ4])

@@ -1,6 +1,9 @@
 """Decoding by whole columns gives what decoding row by row gives, and takes the ordinary records."""
 
 import json
+import pickle
+import subprocess
+import sys
 import tracemalloc
 from dataclasses import replace
 
@@ -10,7 +13,7 @@ import pytest
 from benchmarks.spark import orders
 from odradek.schemas.framing import frame_head
 from odradek.schemas.registry.client import AVRO, JSON, PROTOBUF, FolderRegistry, Schema
-from odradek.spark_jobs.schemas.columnar import program
+from odradek.spark_jobs.schemas.columnar import arrays, nodes, program
 from odradek.spark_jobs.schemas.decoding import NULL, Decode, DecodingError
 from odradek.spark_jobs.tables.columns.decoder import DecodeForTable
 from odradek.spark_jobs.tables.columns.layout import Column
@@ -114,7 +117,7 @@ def test_records_beyond_the_limits_of_a_run_are_read_in_several(monkeypatch, lim
 
 
 def test_a_schema_with_too_many_nodes_is_read_row_by_row(monkeypatch):
-    monkeypatch.setattr(program, "MAX_NODES", 2)
+    monkeypatch.setattr(nodes, "MAX_NODES", 2)
     schema = {"type": "array", "items": {"type": "array", "items": {"type": "array", "items": "int"}}}
     assert outcome(AVRO, schema, b"\0") == {"by_row": 1}
 
@@ -134,12 +137,44 @@ def test_memory_does_not_grow_with_the_number_of_batches():
     assert used[1] - used[0] < batch.nbytes
 
 
+@pytest.mark.parametrize(("versions", "ahead"), [(1, [1, 2, 3, 4, 5, 6]), (10, [1, 5, 5, 5, 5, 6])])
+def test_batches_are_held_together_only_for_several_schemas(versions, ahead):
+    schemas = [orders.schema("avro", version + 1) for version in range(versions)]
+    batch, taken = pa.record_batch({"v": list(orders.values(schemas, range(10)))}), []
+    assert [len(taken) for _ in work_for(*schemas)(taken.append(n) or batch for n in range(6))] == ahead
+
+
+def test_a_worker_decodes_ordinary_records_without_pandas():
+    tasks = []
+    for name in orders.KINDS:
+        schemas = [orders.schema(name, version) for version in (1, 2)]
+        values = [None, *orders.values(schemas, range(orders.FIRST_MS, orders.FIRST_MS + 50))]
+        tasks.append((work_for(*reversed(schemas)), pa.record_batch({"v": values})))
+    code = (
+        "import pickle, sys\n"
+        "print([out['v'].null_count for work, batch in pickle.load(sys.stdin.buffer) for out in work([batch])])\n"
+        "print('pandas' in sys.modules)"
+    )
+    said = subprocess.check_output([sys.executable, "-c", code], input=pickle.dumps(tasks), timeout=120)
+    assert said.decode().splitlines() == ["[1, 1, 1]", "False"]
+
+
+@pytest.mark.parametrize("values", [[], [None], [7], [1, None, -3] * 7])
+@pytest.mark.parametrize("start", [0, 1, 9])
+def test_a_slice_is_read_from_its_buffers(values, start):
+    part, expected = pa.array(values, pa.int32())[start:], values[start:]
+    valid, integers = arrays.valid_of(part).tolist(), arrays.integers_of(part).tolist()
+    assert [each if is_valid else None for each, is_valid in zip(integers, valid, strict=True)] == expected
+
+
 def test_batches_that_are_decoded_together_keep_their_rows_and_errors():
-    work = work_for(Schema(1, AVRO, '{"type": "array", "items": "long"}'))
+    work = work_for(*(Schema(n, AVRO, '{"type": "array", "items": "long"}') for n in (1, 2, 3)))
     rows = [[None if (n + k) % 3 == 0 else [n, k] for k in range(n % 4)] for n in range(11)]
 
     def encoded(value):
-        return frame_head(1) + (b"\4" + bytes(2 * each for each in value) + b"\0" if value else b"\4")
+        return frame_head(1 + value[1] if value else 1) + (
+            b"\4" + bytes(2 * each for each in value) + b"\0" if value else b"\4"
+        )
 
     batches = [pa.record_batch({"v": pa.array(map(encoded, each), pa.binary())}) for each in rows]
     results = list(work(batches))

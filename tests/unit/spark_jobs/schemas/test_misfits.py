@@ -19,8 +19,7 @@ from odradek.spark_jobs.records.columns import timestamps
 from odradek.spark_jobs.schemas.columnar.arrays import RefusedError
 from odradek.spark_jobs.schemas.columnar.program import Program
 from odradek.spark_jobs.schemas.decoding import NULL, Decode, make_decoder
-from odradek.spark_jobs.schemas.json_schema.checks import Checks
-from odradek.spark_jobs.schemas.json_schema.loop import STRING
+from odradek.spark_jobs.schemas.json_schema.checks import Checks, Kind
 from odradek.spark_jobs.tables.columns.decoder import DecodeForTable
 from odradek.spark_jobs.tables.columns.layout import Column, split_columns
 from odradek.spark_jobs.tables.columns.placement import place
@@ -153,7 +152,7 @@ def test_re2_matches_what_python_matches():
             assert linear.search(text) == bool(re.search(pattern, text)), (pattern, text)
         column, refused = [None, *(text for text in texts if "\ud800" not in text)], set()
         try:
-            Checks(lambda node: compiled(node, ())).of_values({"pattern": given}, STRING)(pa.array(column))
+            Checks(lambda node: compiled(node, ())).of_values({"pattern": given}, Kind.STRING)(pa.array(column))
         except RefusedError as error:
             refused = set(error.positions)
         assert refused == {row for row, text in enumerate(column) if row and not re.search(pattern, text)}, pattern

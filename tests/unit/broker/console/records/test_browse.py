@@ -16,8 +16,8 @@ from odradek.broker.console.records.budget import MIB, PAGE_BYTES, RECORD_BYTES,
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.old_formats import encode_wrapper
 from odradek.log.records.record import Record
-from odradek.log.records.varint import encode_varlong
 from tests import sized
+from tests.support.record_bytes import encode_varlong
 from tests.unit.broker.console.records.logs import Log, Topic, generated_log
 
 

@@ -21,6 +21,7 @@ from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest, O
 from odradek.network.server.requests.connection_info import ConnectionInfo
 from tests.support.consumer_groups import CONFIG, Client
 from tests.support.groups import Coordinator
+from tests.unit.broker.requests.parked import open_parking
 
 GRACE = 5_000
 FIRST_GRACE = 6_500
@@ -60,9 +61,11 @@ class World(Coordinator):
         """Send a request on a new connection, as a user with the `allowed` operations."""
         authorizer = Mock(allows_everything=False, authorize=lambda _, operation, *rest, **more: operation in allowed)
         broker = Mock(group_coordinator=self.core, authorizer=authorizer, stall_gate=stall_gate, isolation=Isolation())
-        broker.replica_manager.partitions = {}
-        handler = Mock(min_version=9, max_version=9, needs_brokers=False, handle=handle)
+        broker.replica_manager.partitions, broker.holds.max_ms = {}, 0
+        broker.parking = open_parking()
+        handler = Mock(min_version=9, max_version=9, needs_brokers=False, is_grouped=False, handle=handle)
         request = Mock(held=None, header=RequestHeader(key, 9, 1, ""), message=message, connection=self.connect())
+        request.size = 0
         Dispatcher(broker, {key: handler}).handle(request)
 
     def lifetime(self, member):

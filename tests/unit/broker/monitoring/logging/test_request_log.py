@@ -35,8 +35,8 @@ class Nobody:
     def __init__(self) -> None:
         self.now_ns: Callable[[], int] = lambda: 5_000_000
 
-    def respond(self, request: Request, kind: int, payload: Any) -> None:
-        pass
+    def send(self, requests: list[Request], frames: Any, error_codes: Any) -> None:
+        requests[0].response_ready_ns, requests[0].error_codes = self.now_ns(), error_codes
 
     def is_gone(self, request: Request) -> bool:
         return False

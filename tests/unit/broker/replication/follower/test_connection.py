@@ -14,6 +14,7 @@ from odradek.network.protocol.messages.fetch import FetchableTopicResponse, Fetc
 from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.clock import ManualClock, SystemClock
 from tests.support.platforms import linux_only
+from tests.support.rows import row_of
 
 
 class Leader:
@@ -86,6 +87,25 @@ def test_a_leader_that_closes_fails_the_call(connect, size):
         connect(Leader(response(0, 50)[:size], 1 << 20)).call(FetchRequest(), 17)
 
 
+def test_a_silent_leader_times_out():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        connection = LeaderConnection(*listener.getsockname(), "follower", SystemClock(), 10_000, 50)
+        with pytest.raises(RequestTimedOut):
+            connection.fetch(row_of(FetchRequest()), 17)
+        assert connection.closed
+
+
+@linux_only("timeouts in the kernel")
+def test_python_does_not_poll_before_the_calls_of_a_fetch():
+    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as pool:
+        connection = LeaderConnection(*listener.getsockname(), "follower", SystemClock(), 10_000, 30_000)
+        fetch = pool.submit(connection.fetch, row_of(FetchRequest()), 17)
+        with connection, listener.accept()[0] as leader:
+            leader.sendall(response(0, 2))
+            fetch.result(30)
+            assert connection._socket.gettimeout() is None
+
+
 def cut_off(sock):
     """The kernel drops every packet for this socket, and so acknowledges none."""
     so_attach_filter, return_zero = 26, ctypes.create_string_buffer(struct.pack("HBBI", 0x06, 0, 0, 0))
@@ -98,8 +118,9 @@ def test_a_dead_connection_ends_long_before_the_request_timeout_and_a_paused_lea
 
         def begin_fetch():
             connection = LeaderConnection(*listener.getsockname(), "follower", SystemClock(), 10_000, 600_000)
-            fetch, (leader, _) = pool.submit(connection.fetch, b"request", 12), listener.accept()
-            assert leader.recv(100).endswith(b"request")
+            fetch = pool.submit(connection.fetch, row_of(FetchRequest(rack_id="rack")), 17)
+            leader, _ = listener.accept()
+            assert leader.recv(100).endswith(b"rack\0")
             return connection, fetch, leader
 
         (patient, paused_fetch, paused), (connection, dead_fetch, dead) = begin_fetch(), begin_fetch()
@@ -107,8 +128,8 @@ def test_a_dead_connection_ends_long_before_the_request_timeout_and_a_paused_lea
             cut_off(dead)
             with pytest.raises((ConnectionFailed, RequestTimedOut)):
                 dead_fetch.result(30)
-            paused.sendall(struct.pack(">i", 8) + b"response")
-            assert paused_fetch.result(30)[1] == b"response"
+            paused.sendall(response(0, 2))
+            assert paused_fetch.result(30)[3][0][2][0][-1] == b"\1\1"
         finally:
             for each in (patient, connection, paused, dead):
                 each.close()

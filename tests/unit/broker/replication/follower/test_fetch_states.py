@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import random
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
@@ -15,11 +14,11 @@ from odradek.broker.replication.follower.fetch_states import (
     ReplicaState,
     Wanted,
 )
-from odradek.broker.replication.follower.session import FetchSessionClient
+from odradek.broker.replication.follower.session import Answer, FetchSessionClient
 from odradek.broker.replication.results import FetchPartitionData
 from odradek.broker.requests.fetch_session_cache import PartitionKey
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.messages.fetch import FetchRequest, FetchResponse
+from odradek.network.protocol.messages.fetch import FetchRequest
 from odradek.network.protocol.uuids import ZERO_UUID
 
 Session = dict[PartitionKey, FetchPartitionData]
@@ -81,6 +80,8 @@ def test_the_leader_s_session_is_what_is_wanted(seed: int, with_ids: bool) -> No
     for _ in range(600):
         for _ in range(chance.randrange(4)):
             fetcher.happens(chance, with_ids)
+        if any(state.state is not ReplicaState.FETCHING for state in fetcher.states.values()):
+            assert not fetcher.wanted.is_settled
         fetcher.wanted.update(fetcher.now)
         assert fetcher.wanted.partitions == fetcher.everything()
         assert {tp for tp, state in fetcher.states.items() if not state.is_ready(fetcher.now)} <= {
@@ -89,7 +90,9 @@ def test_the_leader_s_session_is_what_is_wanted(seed: int, with_ids: bool) -> No
         if not fetcher.wanted.partitions:
             continue
         wanted = dict(fetcher.wanted.partitions)
-        request, version = client.build(fetcher.wanted.partitions, fetcher.wanted.take_changes(), VERSION)
+        topics, forgotten, version = client.advance(wanted, fetcher.wanted.take_changes(), VERSION)
+        row = None, -1, None, 0, 0, 0, 0, client.id, client.epoch, topics, forgotten, ""
+        request = FetchRequest.decode(FetchRequest.encode_rows[version](row), version)
         assert version == (VERSION if with_ids else 12)
         if chance.random() < 0.05:
             client.on_failure()  # the connection breaks, before or after the leader has seen it
@@ -100,8 +103,10 @@ def test_the_leader_s_session_is_what_is_wanted(seed: int, with_ids: bool) -> No
         assert client.partitions == wanted
         if with_ids:
             assert client.names == {item.topic_id: tp.topic for tp, item in wanted.items()}
-        answers: Any = wanted if request.session_epoch == 0 else {}
-        assert client.handle(FetchResponse(session_id=5), answers, unknown=False)
+        answered = [(name, of, [Answer(each[0]) for each in rows]) for name, of, rows in topics]
+        answers = client.follow((0, 0, 5, answered, ()), version)
+        assert client.epoch == request.session_epoch + 1
+        assert answers.keys() == {(name, each[0]) for name, _, rows in topics for each in rows}
 
 
 def test_what_nobody_tells_of_is_seen_after_a_while() -> None:

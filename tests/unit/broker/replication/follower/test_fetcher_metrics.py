@@ -8,8 +8,8 @@ from odradek.broker.monitoring.http.exposition import Exposition
 from odradek.broker.monitoring.metrics import MetricsRegistry
 from odradek.broker.replication.follower.fetch_states import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
+from odradek.broker.replication.follower.session import Answer
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.timer.clock import ManualClock
 from tests.unit.broker.harness import TOPIC_ID, TP, LeadingBroker
 from tests.unit.broker.monitoring.http.test_exposition import page, samples
@@ -22,8 +22,8 @@ def test_the_lag_follows_the_responses(tmp_path, end):
     broker = LeadingBroker(tmp_path)
     broker.obey(2, [1, 2], 1)
     manager, metrics = broker.manager, MetricsRegistry()
-    response = PartitionData(partition_index=TP.partition, high_watermark=42)
-    leader = SimpleNamespace(fetch=lambda *_: {TP: response}, epoch_end_offsets=lambda _: {}, close=lambda: None)
+    answers = {TP: Answer(high_watermark=42)}
+    leader = SimpleNamespace(fetch=lambda *_: answers, epoch_end_offsets=lambda _: {}, close=lambda: None)
     side = FollowerSide(manager.partitions, manager.traffic, manager.config.version, lambda _: None)
     fetcher = ReplicaFetcher("fetcher", leader, side, FailedPartitions(), ManualClock(), 1, 1 << 20, metrics=metrics)
     exposition = Exposition(metrics)
@@ -35,13 +35,13 @@ def test_the_lag_follows_the_responses(tmp_path, end):
     assert lag() is None
     fetcher.step()
     assert lag() == 42
-    response.high_watermark = 50
+    answers[TP] = Answer(high_watermark=50)
     fetcher.step()
     assert lag() == 50
     if end == "removed":
         fetcher.remove([TP])
     elif end == "failed":
-        response.error_code = ErrorCode.FENCED_LEADER_EPOCH
+        answers[TP] = Answer(error_code=ErrorCode.FENCED_LEADER_EPOCH)
         fetcher.step()
     else:
         fetcher.shutdown()

@@ -6,22 +6,21 @@ import pytest
 
 from odradek.broker.replication.follower.fetch_states import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FollowerSide, ReplicaFetcher
+from odradek.broker.replication.follower.session import Answer
 from odradek.broker.replication.follower.truncation.histories import set_history
 from odradek.broker.replication.results import EpochEndOffset
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.fetch import EpochEndOffset as Diverging
-from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.network.protocol.replica_tags import History
 from tests.unit.broker.harness import TP
 from tests.unit.broker.replication.follower.test_rebuilds import Follower
 from tests.unit.log.harness import append, batch
 
-DIVERGED = PartitionData(diverging_epoch=Diverging(epoch=1, end_offset=1))
+DIVERGED = Answer(diverging_epoch=(1, 1))
 RESPONSES = {
-    "offset": PartitionData(error_code=ErrorCode.OFFSET_OUT_OF_RANGE),
+    "offset": Answer(error_code=ErrorCode.OFFSET_OUT_OF_RANGE),
     "epoch_end_offsets": DIVERGED,
     "read": DIVERGED,
-    "ask": PartitionData(records=(5).to_bytes(8) + batch(b"v")[8:], high_watermark=9),
+    "ask": Answer(records=(5).to_bytes(8) + batch(b"v")[8:], high_watermark=9),
 }
 """Each question follows this response to a fetch."""
 
@@ -76,7 +75,7 @@ def test_a_question_about_remote_segments(tmp_path, question):
 
 def test_an_abandoned_fetcher_appends_nothing(tmp_path):
     follower = Follower(tmp_path)
-    follower.leader.fetch = lambda *_: follower.fetcher.abandon() or {TP: PartitionData(records=batch(b"v"))}
+    follower.leader.fetch = lambda *_: follower.fetcher.abandon() or {TP: Answer(records=batch(b"v"))}
     follower.fetcher.step()
     assert follower.offsets == (0, 0, 0)
 

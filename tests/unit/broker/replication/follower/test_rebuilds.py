@@ -6,6 +6,7 @@ import pytest
 
 from odradek.broker.replication.follower.fetch_states import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
+from odradek.broker.replication.follower.session import Answer
 from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.results import EpochEndOffset
 from odradek.broker.tiering.follower_rebuilds import METERS, FollowerRebuilds
@@ -19,8 +20,6 @@ from odradek.log.remote.remote_logs import RemoteLogs
 from odradek.log.remote.store.layout import SNAPSHOT_FILE
 from odradek.log.remote.upload import Upload
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.fetch import EpochEndOffset as Diverging
-from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.timer.chance import SeededChance
 from odradek.timer.worker import Workers
 from tests.support.memory_store import MemoryStore
@@ -45,10 +44,10 @@ class Leader:
         self.fetched.append((wanted[TP].fetch_offset, wanted[TP].last_fetched_epoch))
         if self.diverging is not None:
             diverging, self.diverging = self.diverging, None
-            return {TP: PartitionData(diverging_epoch=diverging)}
+            return {TP: Answer(diverging_epoch=diverging)}
         is_moved = wanted[TP].fetch_offset < self.offsets[-4]
         error = ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE if is_moved else ErrorCode.NONE
-        return {TP: PartitionData(error_code=error, high_watermark=300, log_start_offset=self.offsets[-2])}
+        return {TP: Answer(error_code=error, high_watermark=300, log_start_offset=self.offsets[-2])}
 
     def offset(self, tp, timestamp, current_leader_epoch):
         return self.offsets[timestamp]
@@ -173,7 +172,7 @@ def test_a_state_that_was_read_before_a_change_is_dropped(tmp_path, change):
 def test_a_truncation_below_the_local_start_leads_to_another_rebuild(tmp_path):
     follower = Follower(tmp_path)
     follower.attempt()
-    follower.leader.diverging = Diverging(epoch=1, end_offset=150)
+    follower.leader.diverging = (1, 150)
     follower.fetcher.step()
     assert follower.offsets == (10, 10, 10)
     follower.attempt()
@@ -197,7 +196,7 @@ def test_it_continues_in_a_log_that_moved_during_the_rebuild(tmp_path, monkeypat
 @pytest.mark.parametrize(
     ("method", "response", "leader_end", "fetched", "high_watermark"),
     [
-        ("truncate_to", {"diverging_epoch": Diverging(epoch=1, end_offset=1)}, 300, (1, 1), 0),
+        ("truncate_to", {"diverging_epoch": (1, 1)}, 300, (1, 1), 0),
         ("truncate_to", {"error_code": ErrorCode.OFFSET_OUT_OF_RANGE}, 1, (1, 1), 0),
         ("truncate_fully_and_start_at", {"error_code": ErrorCode.OFFSET_OUT_OF_RANGE}, 300, (10, -1), 10),
         ("append_as_follower", {"records": (2).to_bytes(8) + batch(b"v")[8:], "high_watermark": 3}, 300, (3, -1), 3),
@@ -212,7 +211,7 @@ def test_any_response_applies_to_a_log_that_moved_meanwhile(
     follower.follow(6)
     follower.move_before(method, monkeypatch)
     follower.leader.offsets[-1] = leader_end
-    follower.leader.fetch = lambda *_: {TP: PartitionData(**response)}
+    follower.leader.fetch = lambda *_: {TP: Answer(**response)}
     follower.fetcher.step()
     state = follower.fetcher.remove([TP])[TP]
     assert follower.log.parent_dir == follower.other_dir

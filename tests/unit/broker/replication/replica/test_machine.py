@@ -62,7 +62,7 @@ ROLE = "role leader_id leader_epoch drain"
 MAY_CHANGE = {
     e.Started: "doubt history dispute",
     e.HistoryFound: "doubt history dispute",
-    e.Told: "told_epoch guidance unclean_epoch doubt membership store_wait drain",
+    e.Told: "told_epoch wanted_epoch guidance unclean_epoch doubt membership store_wait drain",
     e.Leads: f"{ROLE} doubt store_wait dispute has_eligible unclean_epoch led_from led_up_to history",
     e.Follows: f"{ROLE} dispute led_up_to",
     e.LeaderGone: f"{ROLE} led_up_to",
@@ -119,6 +119,12 @@ def test_what_follows_from_every_state():
             assert may_lead(state)
             assert not awaits_controller(state)
             assert must_describe_log(state) is (state.role in (Role.NONE, Role.CANDIDATE))
+
+
+def test_the_wish_of_a_deposed_leader_ends_with_its_epoch():
+    wishing = ReplicaState(told_epoch=1, wanted_epoch=1002)
+    assert transition(wishing, e.Told(1, GUARDED, is_in_isr=True)).wanted_epoch == 1002
+    assert transition(wishing, e.Told(2, GUARDED, is_in_isr=True)).wanted_epoch == -1
 
 
 def test_a_doubt_ends_when_the_replica_has_left_the_isr_and_joined_it_again():

@@ -2,10 +2,10 @@
 
 from types import SimpleNamespace
 
+from odradek.broker.api.fetch import handle
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.leader.isolation import Isolation
-from odradek.broker.requests.fetch.admission import serve
-from odradek.broker.requests.fetch.wire import of_message
+from odradek.broker.requests.contract import POOL
 from odradek.broker.requests.fetch_session_cache import Bounds, SessionCache
 from odradek.broker.security.authorization import ResourceType
 from odradek.log.records.append_types import AppendOrigin
@@ -19,7 +19,7 @@ from odradek.network.protocol.messages.leader_and_isr import (
     LeaderAndIsrTopicState,
 )
 from odradek.network.server.requests.connection_info import ConnectionInfo
-from odradek.network.server.requests.request import SEND, Request
+from odradek.network.server.requests.request import Request
 from odradek.timer.chance import SeededChance
 from odradek.timer.metrics import NULL_METRICS
 from tests.unit.broker.harness import TOPIC_ID, LeadingBroker
@@ -44,6 +44,7 @@ class Server(LeadingBroker):
             fetch_bounds=self.bounds,
             fetch_max_bytes=1 << 20,
             isolation=Isolation(),
+            quotas=SimpleNamespace(is_active=False),
             replica_manager=self.manager,
             action_queue=self.manager._action_queue,
         )
@@ -81,15 +82,13 @@ class Server(LeadingBroker):
 
     def ask(self, *asked):
         """Each is a `Link`, a request and its version. They come in one turn."""
-        group, parsed = [], {}
-        for link, message, version in asked:
-            header = RequestHeader(ApiKey.FETCH, version, 1)
-            raw = Request(header, API[ApiKey.FETCH], b"", 0, link.info, link, None, 1)
-            found, session_id, epoch = of_message(message, version, self.snapshot.topic_names)
-            alike = repr([getattr(found, name) for name in found.__slots__])
-            group.append((raw, (parsed.setdefault(alike, found), session_id, epoch)))
-        serve(self.context, self.snapshot, group, False)
+        assert not handle(self.context, [request_of(*each) for each in asked], POOL)
         self.settle()
+
+
+def request_of(link, message, version):
+    header = RequestHeader(ApiKey.FETCH, version, 1)
+    return Request(header, API[ApiKey.FETCH], message.encode(version), 0, link.info, link, None, 1)
 
 
 class Link:
@@ -102,14 +101,13 @@ class Link:
         for kept in list(self.info.repeated.values()):
             kept.close()
 
-    def respond(self, request, kind, payload):
-        assert kind == SEND
-        data = b"".join(part.read() if is_file_range(part) else bytes(part) for part in payload)
-        request.responder.said.append(decode_response(request.header, data[4:]))
+    def send(self, requests, frames, error_codes):
+        for request, parts in zip(requests, frames, strict=True):
+            data = b"".join(part.read() if is_file_range(part) else bytes(part) for part in parts)
+            request.responder.take(decode_response(request.header, data[4:]))
 
-    def respond_group(self, requests, frames, error_codes):
-        for request, frame in zip(requests, frames, strict=True):
-            self.respond(request, SEND, [frame])
+    def take(self, response):
+        self.said.append(response)
 
     def is_gone(self, request):
         return False

@@ -1,9 +1,12 @@
 """What the Fetch requests of a turn share, what stays their own, and which of them are left to the handler pool."""
 
+from dataclasses import asdict
+
 import pytest
 
 from odradek.broker.replication.leader import partition_reads
-from odradek.broker.requests.fetch import turn as fetch_groups
+from odradek.broker.requests.contract import LOOP
+from odradek.broker.requests.fetch import readers
 from odradek.broker.requests.fetch.sessions import SessionReader
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.log.records.append_types import AppendOrigin
@@ -51,6 +54,17 @@ def queued(broker, monkeypatch):
     put = type(channel).put
     monkeypatch.setattr(type(channel), "put", lambda self, request: requests.append(request) or put(self, request))
     return requests
+
+
+@pytest.fixture
+def lower_budget():
+    def change(**limits):
+        for name, limit in limits.items():
+            object.__setattr__(LOOP, name, limit)
+
+    usual = asdict(LOOP)
+    yield change
+    change(**usual)
 
 
 def write(broker, topic, *numbers, size=1, acks=1, done=lambda _: None):
@@ -184,9 +198,8 @@ def test_a_followers_progress_wakes_a_consumer_once_for_all_partitions(broker, t
     assert len(acknowledged) == 1
 
 
-def test_only_expensive_requests_go_to_the_handler_pool(broker, topic, queued, monkeypatch):
-    monkeypatch.setattr(fetch_groups, "MAX_SESSION_PARTITIONS", 5)
-    monkeypatch.setattr(fetch_groups, "_MAX_TURN_PARTITIONS", 10)
+def test_only_expensive_requests_go_to_the_handler_pool(broker, topic, queued, lower_budget):
+    lower_budget(fetch_partitions=5, turn_partitions=10)
     clients = [broker.client() for _ in range(4)]
     fetch(clients[0], topic, from_start(6), (0, 0))
     fetch(clients[1], topic, from_start(1), version=3)
@@ -204,8 +217,8 @@ def test_only_expensive_requests_go_to_the_handler_pool(broker, topic, queued, m
     assert [request.link for request in queued] == [clients[0].end, clients[3].end]
 
 
-def test_the_handler_pool_responds_to_the_consumer_of_one_partition(broker, topic, monkeypatch):
-    monkeypatch.setattr(fetch_groups, "_MAX_TURN_PARTITIONS", 0)
+def test_the_handler_pool_responds_to_the_consumer_of_one_partition(broker, topic, lower_budget):
+    lower_budget(turn_partitions=0)
     client = broker.client()
     fetch(client, topic, {0: 0}, wait_ms=30_000)
     broker.turn(client)
@@ -217,7 +230,8 @@ def test_records_that_have_left_the_page_cache_are_sent(broker, topic, monkeypat
     write(broker, topic, 0, 1, size=40_000)
     write(broker, topic, 0, 1, size=40_000)
     probed = []
-    monkeypatch.setattr(outbox, "read_cached", lambda *_: None)
+    for module in (readers, outbox):
+        monkeypatch.setattr(module, "read_cached", lambda *_: None)
     monkeypatch.setattr(outbox, "in_page_cache", lambda *place: bool(probed.append(place)))
     client = broker.client()
     fetch(client, topic, from_start(2))

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.broker.replication.leader import partition_reads
 from odradek.broker.replication.leader.isr_changes import maybe_shrink_isr
-from odradek.broker.replication.waiting.reader import Reader
+from odradek.broker.requests.fetch.subscriptions import Reader
 from odradek.log.directory.log_dir import LogDir
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import (

@@ -14,8 +14,8 @@ import pytest
 from odradek.broker.replication.leader.isolation import Isolation
 from odradek.broker.replication.results import FetchPartitionData, LogReadResult
 from odradek.broker.requests.conversion_queue import Failed, Job, run_at_once
-from odradek.broker.requests.fetch.responses import NO_SESSION, Responses
-from odradek.broker.requests.fetch_session_cache import PartitionKey
+from odradek.broker.requests.fetch.old_consumers import OldResponses
+from odradek.broker.requests.fetch.responses import NO_SESSION
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.log.files.file_range import LogFileRange, OpenFile
 from odradek.log.partition.down_conversion import convert_here
@@ -27,7 +27,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
 from odradek.network.server.requests.connection_info import ConnectionInfo
-from odradek.network.server.requests.request import CLOSE_CONNECTION, SEND, START_THROTTLING, Request
+from odradek.network.server.requests.request import Request
 from odradek.timer.clock import ManualClock
 from tests.support.batches import build_batch
 
@@ -46,7 +46,7 @@ class Fetched:
         self.ranges = [LogFileRange(file, 6, len(data)) for file in files]
         self.first_fd = files[0].fd
         self.log: Any = SimpleNamespace(config=SimpleNamespace(**config))
-        self.said: list[tuple[int, Any]] = []
+        self.said: list[tuple[str, Any]] = []
         self.gone = False
         self.has_quotas = False
         self.too_old: list[str] = []
@@ -66,8 +66,13 @@ class Fetched:
             ),
         )
 
-    def respond(self, request: Request, kind: int, payload: Any) -> None:
-        self.said.append((kind, payload))
+    def send(self, requests: list[Request], frames: Any, error_codes: Any) -> None:
+        (request,), (parts,) = requests, frames
+        request.response_ready_ns = self.now_ns()
+        self.said.append(("close" if parts is None else "send", parts))
+
+    def start_throttle(self, request: Request, delay_ms: int) -> None:
+        self.said.append(("throttle", delay_ms))
 
     def is_gone(self, request: Request) -> bool:
         return self.gone
@@ -81,26 +86,27 @@ class Fetched:
             QuotaCall(raw, message, self.broker) if self.has_quotas else None,
             FetchPartitionData(b"", 0, 0, 0, 0),
         )
-        outcomes = [
+        topic = SimpleNamespace(name="t", id=b"")
+        outcomes: Any = [
             (
-                SimpleNamespace(key=PartitionKey("t", b"", n), entry=(TopicPartition("t", n), data)),
+                SimpleNamespace(key=("t", b"", n), partition=TopicPartition("t", n), topic=topic, data=data),
                 LogReadResult(records=each),
             )
             for n, each in enumerate(self.ranges)
         ]
-        entries = [named.entry for named, _ in outcomes]
-        Responses(self.broker, version, -1, False).respond([(raw, call, NO_SESSION)], outcomes, 2, None, entries)
+        params: Any = SimpleNamespace(version=version, replica_id=-1)
+        OldResponses(self.broker, params, False).respond([(raw, call, NO_SESSION)], outcomes, 2)
         for _, result in outcomes:
             result.release()
         return self
 
     @property
-    def kinds(self) -> list[int]:
+    def kinds(self) -> list[str]:
         return [kind for kind, _ in self.said]
 
     @property
     def answers(self) -> list[PartitionData]:
-        (parts,) = [payload for kind, payload in self.said if kind == SEND]
+        (parts,) = [payload for kind, payload in self.said if kind == "send"]
         data = b"".join(part.read() if isinstance(part, LogFileRange) else part for part in parts)
         answer = API[ApiKey.FETCH].response.decode(data, 2, 8)
         return answer.responses[0].partitions  # type: ignore[attr-defined, no-any-return]
@@ -133,7 +139,7 @@ def test_where_too_many_wait_there_are_no_records_yet(path: Path, has_quotas: bo
     fetched.has_quotas = has_quotas
     fetched.ask()
     assert [(answer.error_code, bytes(answer.records or b"")) for answer in fetched.answers] == [(0, b"")] * 2  # type: ignore[arg-type]
-    assert fetched.kinds == [START_THROTTLING, SEND]
+    assert fetched.kinds == ["throttle", "send"]
     assert fetched.said[0][1] == 100
     assert fetched.held == 0
 
@@ -159,7 +165,7 @@ def test_nothing_is_done_for_a_client_that_has_gone(path: Path, converted: int) 
     fetched.gone = not converted
     jobs[0](convert)
     assert len(done) == converted
-    assert fetched.kinds == [CLOSE_CONNECTION]
+    assert fetched.kinds == ["close"]
     assert fetched.held == 0
 
 
@@ -171,7 +177,7 @@ def test_a_conversion_that_fails_ends_the_connection(path: Path) -> None:
         return run_at_once(lambda convert: job(fails), failed)
 
     fetched = Fetched(path, TODAY, run).ask()
-    assert fetched.kinds == [CLOSE_CONNECTION]
+    assert fetched.kinds == ["close"]
     assert fetched.held == 0
 
 
@@ -199,7 +205,7 @@ def test_a_partition_that_has_gone_gives_no_records_in_a_format_of_today(path: P
         (ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)
     ] * 2
     assert not any(answer.records for answer in fetched.answers)
-    assert fetched.kinds == [SEND]
+    assert fetched.kinds == ["send"]
     assert fetched.held == 0
 
 

@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from odradek.broker.replication.waiting import reader
+from odradek.broker.requests.fetch import subscriptions
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from tests import sized
@@ -29,9 +29,8 @@ class Consumer(Link):
         self.server, self.session = server, (0, 0 if has_session else -1)
         self.offsets, self.sent, self.responses = [0] * PARTITIONS, {}, queue.SimpleQueue()
 
-    def respond(self, request, kind, payload):
-        super().respond(request, kind, payload)
-        request.responder.responses.put(request.responder.said.pop())
+    def take(self, response):
+        self.responses.put(response)
 
     def begin(self, wait_ms):
         session_id, epoch = self.session
@@ -87,14 +86,14 @@ def assert_nothing_is_left(server, consumers):
 
 @pytest.mark.parametrize("has_session", [False, True])
 def test_a_partition_that_arrives_between_the_watch_and_the_read_is_watched(server, monkeypatch, has_session):
-    read = reader.read_entries
+    read = subscriptions.read_entries
 
     def arrive_and_read(*arguments):
         monkeypatch.undo()
         lead(server)
         return read(*arguments)
 
-    monkeypatch.setattr(reader, "read_entries", arrive_and_read)
+    monkeypatch.setattr(subscriptions, "read_entries", arrive_and_read)
     consumer = Consumer(server, has_session)
     consumer.begin(FOREVER_MS)
     server.write(1)

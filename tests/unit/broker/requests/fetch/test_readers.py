@@ -7,9 +7,9 @@ from unittest import mock
 import pytest
 
 from odradek.broker.replication.leader import partition_reads
-from odradek.broker.replication.waiting.reader import Subscription
 from odradek.broker.requests import fetch_session_cache
 from odradek.broker.requests.conversion_queue import run_at_once
+from odradek.broker.requests.fetch.subscriptions import Subscription
 from odradek.broker.requests.fetch_session_cache import NUM_SHARDS
 from odradek.log.partition.local import newest
 from odradek.log.records.old_formats import iter_entries
@@ -280,7 +280,7 @@ class TestNewestBytes:
         send(server, link)
         for number in range(PARTITIONS):
             server.write(number, batch(bytes(30_000)))
-        link.respond = lambda _, __, parts: copies.extend(len(each) for each in parts if not is_file_range(each))
+        link.send = lambda _, frames, __: copies.extend(len(each) for each in frames[0] if not is_file_range(each))
         send(server, link)
         assert 100_000 < sum(copies) < 132_000
 

@@ -8,14 +8,13 @@ import pytest
 
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.leader.awaited_followers import AwaitedFollowers
-from odradek.broker.replication.leader.fetch_reads import read_entries
 from odradek.broker.replication.leader.isr_changes import maybe_shrink_isr
 from odradek.broker.replication.results import FetchPartitionData, LogReadResult
-from odradek.broker.replication.waiting.reader import has_enough
 from odradek.broker.requests import fetch_session_cache
+from odradek.broker.requests.fetch.asked import parse
 from odradek.broker.requests.fetch.readers import ANY_CLIENT, params_of
-from odradek.broker.requests.fetch.responses import partition_answer
-from odradek.broker.requests.fetch.wire import of_message
+from odradek.broker.requests.fetch.reads import read_entries
+from odradek.broker.requests.fetch.subscriptions import has_enough
 from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.topic_partition import TopicPartition
@@ -37,7 +36,7 @@ from tests import sized
 from tests.support.batches import iter_batches
 from tests.support.wire import batch
 from tests.unit.broker.harness import TOPIC_ID
-from tests.unit.broker.requests.fetch.serving import Link, Server
+from tests.unit.broker.requests.fetch.serving import Link, Server, request_of
 
 PARTITIONS = 5
 WAIT_MS = 500
@@ -55,7 +54,7 @@ class Reference:
 
     def begin(self, request, version, principal):
         self.answer, self.until_ms = None, self.server.clock.monotonic_ms() + request.max_wait_ms
-        self.params = params_of(of_message(request, version, {})[0], 1 << 20, ANY_CLIENT)
+        self.params = params_of(parse(request_of(Link(), request, version), 100)[0], 1 << 20, ANY_CLIENT)
         self.params.only_leader_without_epoch = self.params.replica_id < 0
         self._update_session(request, TOPIC_ID if version >= 13 else ZERO_UUID)
         known = () if principal in self.server.denied else self.server.snapshot.topics["t"]
@@ -102,15 +101,17 @@ class Reference:
             # A new session has the order of its response. Later, what has records goes last, and starves no other.
             if result.size or not self.is_incremental:
                 self.wanted[tp.partition] = self.wanted.pop(tp.partition)
-            answer = partition_answer(tp, result)
-            answer.records = result.records.read() if result.size else b""
-            self.answer.append(plain(answer))
+            aborted = [(each.producer_id, each.first_offset) for each in result.aborted_transactions or ()]
+            offsets = result.high_watermark, result.last_stable_offset, result.log_start_offset
+            diverging, records = result.diverging_epoch or (-1, -1), result.records.read() if result.size else b""
+            self.answer.append((tp.partition, result.error, offsets, aborted, diverging, records))
 
 
 def plain(answer):
     aborted = [(each.producer_id, each.first_offset) for each in answer.aborted_transactions or ()]
     offsets = answer.high_watermark, answer.last_stable_offset, answer.log_start_offset
-    return answer.partition_index, answer.error_code, offsets, aborted, answer.diverging_epoch, bytes(answer.records)
+    diverging = answer.diverging_epoch.epoch, answer.diverging_epoch.end_offset
+    return answer.partition_index, answer.error_code, offsets, aborted, diverging, bytes(answer.records)
 
 
 class Fetcher:

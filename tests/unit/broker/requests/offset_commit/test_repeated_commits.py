@@ -8,14 +8,15 @@ import pytest
 
 from odradek.broker.coordinators.groups.group_offsets import (
     CommittedOffset,
+    Committer,
     GroupOffsets,
     OffsetAndMetadata,
 )
 from odradek.broker.coordinators.groups.records.commit_series import CommitSeries, SeriesOffsets
 from odradek.broker.coordinators.groups.records.offset_batches import offsets_batch
-from odradek.broker.requests.offset_commit import decisions
+from odradek.broker.requests.kept import decisions
+from odradek.broker.requests.offset_commit.admission import row_of
 from odradek.broker.requests.offset_commit.storing import Commits
-from odradek.broker.requests.offset_commit.wire import parse_commit
 from odradek.broker.security.acl import authorizer
 from odradek.broker.security.acl.bindings import ALLOW, DENY, LITERAL, Binding, Entry, Pattern
 from odradek.broker.security.authorization import Operation, ResourceType
@@ -24,11 +25,16 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader, encode_request
 from odradek.network.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
+from odradek.network.protocol.messages.offset_commit import OffsetCommitRequest
 from tests.support.polling import eventually
 from tests.support.versions import versions_of
 from tests.support.wire import fresh_name
 from tests.unit.broker.requests.driven import driven_broker
 from tests.unit.broker.requests.offset_commit.test_same_commits import SETTINGS, request_of, simple_commit, stored
+
+
+def no_decisions(broker):
+    return decisions.Decisions(broker.context.metadata_cache, broker.context.group_coordinator.owned)
 
 
 @pytest.fixture(scope="module")
@@ -55,13 +61,13 @@ class Consumer:
         self.message = simple_commit(self.name, (2, 0))
         self.message.topics[0].name = self.name
         self.message.topics[0].topic_id = broker.context.metadata_cache.topic_id(self.name)
-        repeat = Commits.repeat
+        add = Commits.add
 
-        def counted(*arguments):
-            self.repeats += 1
-            repeat(*arguments)
+        def counted(commits, commit):
+            add(commits, commit)
+            self.repeats += commit.decision is not None
 
-        monkeypatch.setattr(Commits, "repeat", counted)
+        monkeypatch.setattr(Commits, "add", counted)
 
     def commit(self, version=9):
         for each in self.message.topics[0].partitions:
@@ -106,6 +112,37 @@ def test_any_change_of_the_request_is_stored(consumer):
     assert (consumer.commit(10), consumer.is_stored) == (0, True)
 
 
+@pytest.mark.parametrize("version", versions_of(OffsetCommitRequest, 2))
+def test_a_request_repeats_a_decision_only_if_nothing_but_its_offsets_differs(version):
+    header, message = RequestHeader(8, version, 1, "c"), simple_commit("g", (3, 1), metadata="note")
+    request = request_of(header, frame := encode_request(header, message))
+    offsets = {TopicPartition("a", index): OffsetAndMetadata(5) for index in (3, 1)}
+    decision, repeated = decisions.Decision(request, row_of(request), Committer("g"), 0, offsets), 0
+    for at in range(request.body_offset + 4, len(frame)):
+        other = request_of(header, frame[:at] + bytes([frame[at] ^ 0x81]) + frame[at + 1 :])
+        if (numbers := decision.offsets_in(other)) is not None:
+            repeated += 1
+            for each, number in zip(message.topics[0].partitions, numbers, strict=True):
+                each.committed_offset = number
+            assert encode_request(header, message)[4:] == other.frame
+    assert repeated == 16
+    assert decision.offsets_in(request_of(header, frame[:-1])) is None
+
+
+@pytest.mark.parametrize("indexes", [(0, 0), (0, 99)], ids=["repeated", "unknown"])
+def test_a_commit_that_stores_fewer_offsets_than_it_names_is_checked_each_time(consumer, indexes):
+    partitions = consumer.message.topics[0].partitions = simple_commit("", indexes).topics[0].partitions
+    before = consumer.repeats
+    for offset in range(3):
+        partitions[0].committed_offset, partitions[1].committed_offset = offset, offset + 10
+        consumer.client.send(consumer.message, 9)
+        consumer.broker.turn(consumer.client)
+        errors = {each.partition_index: each.error_code for each in consumer.client.response().topics[0].partitions}
+        assert errors == {index: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if index else 0 for index in indexes}
+        assert stored(consumer.broker, consumer.name)[consumer.name, 0][0] == offset + (0 if indexes[1] else 10)
+    assert consumer.repeats == before
+
+
 def test_commits_that_arrive_together_all_repeat_the_decision(consumer):
     before = consumer.repeats
     for offset in (20, 30, 10):
@@ -144,7 +181,7 @@ def test_a_denied_consumer_is_logged_once_for_each_commit(broker, consumer, capl
     ids=["pairs", "fours", "long runs", "no room"],
 )
 def test_few_decisions_are_made_that_do_not_pay(broker, consumer, monkeypatch, run, limit, counts):
-    made, keep, kept = [], decisions.Decisions.keep, decisions.Decisions(broker.context)
+    made, keep, kept = [], decisions.Decisions.keep, no_decisions(broker)
     monkeypatch.setattr(decisions, "MAX_KEPT_BYTES", limit)
     monkeypatch.setattr(decisions.Decisions, "current", lambda _: kept)
     monkeypatch.setattr(decisions.Decisions, "keep", lambda *arguments: made.append(keep(*arguments)))
@@ -197,14 +234,14 @@ def test_a_former_coordinator_refuses(broker, consumer):
 @pytest.mark.parametrize(("group", "count"), [("g", 1), ("g", 300), ("é" * 60, 50)])
 def test_the_decisions_stay_within_their_memory(broker, monkeypatch, group, count):
     monkeypatch.setattr(decisions, "MAX_KEPT_BYTES", limit := 1 << 20)
-    header, kept = RequestHeader(8, 9, 1, "c"), decisions.Decisions(broker.context)
+    header, kept = RequestHeader(8, 9, 1, "c"), no_decisions(broker)
     request = request_of(header, encode_request(header, simple_commit(group, range(count))))
     tracemalloc.start()
     try:
         while kept._cost < 2 * limit:
             offsets = {TopicPartition("a", n): OffsetAndMetadata(1, 1, "", 1, None, b"i" * 16) for n in range(count)}
-            parsed = parse_commit(request)
-            decision = decisions.Decision(request, parsed, 0, offsets, (parsed.response, {}, []))
+            decision = decisions.Decision(request, row_of(request), Committer(group), 0, offsets)
+            decision.success = bytes(7 * count), (0,) * count
             decision.series.batch(group, SeriesOffsets(decision.series, range(count), 0), 4, 0, 0)
             kept.keep(object(), decision)
         used = tracemalloc.get_traced_memory()[0]

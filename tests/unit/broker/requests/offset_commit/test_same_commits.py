@@ -1,33 +1,28 @@
-"""Commits that form a group get the responses, and store the offsets, of the same commits sent one by one.
-
-The group handler's own parser and encoders are compared with the general ones.
-"""
+"""Commits that form a group get the responses, and store the offsets, of the same commits sent one by one."""
 
 from random import Random
 from threading import get_ident
 
 import pytest
 
-from odradek.broker.api.offset_commit import uniform_result
 from odradek.broker.coordinators.groups.classic.group import ClassicGroup
 from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
 from odradek.broker.coordinators.groups.records import keys, values, writer
 from odradek.broker.coordinators.groups.records.offset_batches import offsets_batch
+from odradek.broker.coordinators.groups.records.topic_id_headers import headers_of
 from odradek.broker.requests.offset_commit.storing import Commits
-from odradek.broker.requests.offset_commit.wire import from_message, parse_commit
 from odradek.broker.security.acl.bindings import ALLOW, LITERAL, PREFIXED, Binding, Entry, Pattern
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.records.record import BatchBuilder
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import API
-from odradek.network.protocol.errors import ErrorCode, ProtocolError
-from odradek.network.protocol.header import RequestHeader, decode_response, encode_request, encode_response
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.header import RequestHeader, decode_response, encode_request
 from odradek.network.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
-    OffsetCommitResponse,
 )
 from odradek.network.server.requests.request import Request
 from tests import sized
@@ -225,7 +220,7 @@ def test_only_cost_leaves_a_commit_to_the_pool(brokers, monkeypatch):
 @pytest.mark.parametrize(
     ("owner", "name", "group_of"),
     [
-        (Commits, "add", lambda self, call, parsed, partition: parsed[0].group_id),
+        (Commits, "add", lambda self, commit: commit.committer.group_id),
         (ClassicGroup, "commit_error", lambda self, committer: committer.group_id),
         (writer, "offsets_batch", lambda group_id, *rest: group_id),
     ],
@@ -256,44 +251,6 @@ def test_a_request_quota_throttles_only_its_client(tmp_path):
         assert modest.topics[0].partitions[0].error_code == 0
 
 
-def rows(parsed):
-    committer, retention_ms, topics, *_ = parsed
-    return committer, retention_ms, [(name, list(zip(*columns, strict=False))) for name, *columns in topics]
-
-
-def is_parsed_as_by_the_codec(header, frame):
-    """Returns whether the parser did without the codec."""
-    try:
-        message = request_of(header, frame).message
-    except ProtocolError:
-        with pytest.raises(ProtocolError):
-            parse_commit(request_of(header, frame))
-        return False
-    parsed = parse_commit(request_of(header, frame))
-    assert rows(parsed) == rows(from_message(message, header.api_version)), frame
-    if parsed[3] is not None:
-        response = OffsetCommitResponse(topics=[uniform_result(topic, ErrorCode.NONE) for topic in message.topics])
-        assert parsed[3] == encode_response(header, response)[8:], frame
-    return parsed[3] is not None
-
-
-@pytest.mark.parametrize("version", versions_of(OffsetCommitRequest, 2))
-def test_the_parser_and_its_response_equal_the_codec(version):
-    random, header = Random(version), RequestHeader(OffsetCommitRequest.API_KEY, version, 1, "c")
-    for count, metadata in ((1, None), (3, ""), (3, "é"), (126, ""), (127, ""), (300, "note")):
-        assert is_parsed_as_by_the_codec(header, encode_request(header, simple_commit("g", range(count), 5, metadata)))
-    start = request_of(header, b"").body_offset + 4
-    for _ in range(sized.count(30)):
-        message, _ = a_commit(random, random.choice(GROUPS), {"a": b"a" * 16}, 1, version)
-        for topic in message.topics:
-            del topic.partitions[3:]
-        frame = encode_request(header, message)
-        for at in range(start, len(frame) + 1):
-            is_parsed_as_by_the_codec(header, frame[:at])
-            byte = random.choice((0, 1, 2, 127, 128, 255, random.randrange(256)))
-            is_parsed_as_by_the_codec(header, frame[:at] + bytes([byte]) + frame[at + random.randrange(2) :])
-
-
 @pytest.mark.parametrize("codec", range(5))
 @pytest.mark.parametrize("version", [1, 2, 3, 4])
 def test_a_batch_of_offsets_equals_the_general_builder(version, codec):
@@ -311,5 +268,6 @@ def test_a_batch_of_offsets_equals_the_general_builder(version, codec):
             offsets[TopicPartition(fields[0], index)] = value._replace(topic_id=fields[4])
         builder = BatchBuilder(codec=codec, base_sequence=0)
         for partition, value in offsets.items():
-            builder.append(1_234, keys.offset(group, partition), values.offset_value(value, version))
+            encoded = values.offset_value(value, version)
+            builder.append(1_234, keys.offset(group, partition), encoded, headers_of(encoded, value.topic_id))
         assert offsets_batch(group, offsets, version, 1_234, codec) == builder.build()

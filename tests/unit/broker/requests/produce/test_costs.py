@@ -3,13 +3,15 @@
 import contextlib
 import queue
 import threading
+from dataclasses import replace
 
 import pytest
 
+from odradek.broker.requests.contract import LOOP
 from odradek.broker.requests.produce import admission, responses
-from odradek.broker.requests.produce import turn as produce_groups
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression.codecs import Codec, compress
+from odradek.log.records.scan import produced
 from odradek.log.records.validation import batch_checks
 from odradek.log.records.validation.record_checks import MAX_RECORD_ERRORS
 from odradek.log.segments.file_records import FileRecords
@@ -157,7 +159,7 @@ def test_a_request_for_very_many_partitions_is_not_read_on_the_loop(broker, pool
 def test_a_turn_expands_a_bounded_number_of_bytes_and_still_takes_small_batches(broker, pooled):
     topic, size = new_topic(broker), 200_000
     large, small = (produce_request(topic, batch([bytes(each)], codec=Codec.ZSTD)) for each in (size, 100))
-    fitting = produce_groups._TURN_BYTES // size
+    fitting = LOOP.turn_expanded_bytes // size
     clients = send(broker, *[large] * (fitting + 5), batch_of(topic), small)
     on_the_loop = [client.end not in [request.link for request in pooled] for client in clients]
     assert on_the_loop[: fitting + 5] == [True] * fitting + [False] * 5
@@ -186,7 +188,9 @@ def test_a_partition_serves_others_while_a_batch_for_it_is_rebuilt(broker, monke
 
 def test_the_first_append_to_a_log_without_its_topic_id_goes_to_the_pool(broker, pooled):
     topic = new_topic(broker)
-    broker.partition(topic).log.metadata_dirty = True
+    log = broker.partition(topic).log
+    eventually(lambda: not log.metadata_dirty, "the write of the topic id in the background")
+    log.metadata_dirty = True
     assert [results(*send(broker, batch_of(topic))) for _ in range(2)] == [[(NONE, 0)], [(NONE, 1)]]
     assert len(pooled) == 1
 
@@ -238,7 +242,7 @@ def test_a_response_names_a_bounded_number_of_records(broker):
     assert [error.batch_index for error in result.record_errors] == list(range(MAX_RECORD_ERRORS))
 
 
-@pytest.mark.parametrize(("owner", "name"), [(admission, "refusal_of"), (admission, "scan"), (responses, "_success")])
+@pytest.mark.parametrize(("owner", "name"), [(admission, "refusal_of"), (admission, "scan"), (responses, "_charge")])
 def test_an_exception_fails_its_own_request_only(broker, monkeypatch, owner, name):
     topic, function, calls = new_topic(broker), getattr(owner, name), []
 
@@ -249,6 +253,7 @@ def test_an_exception_fails_its_own_request_only(broker, monkeypatch, owner, nam
         return function(*arguments)
 
     monkeypatch.setattr(owner, name, fail_the_second)
+    monkeypatch.setattr(broker.context.quotas, "is_active", True)
     clients = send(broker, *[batch_of(topic)] * 3)
     assert [results(client)[0][0] for client in clients] == [NONE, ErrorCode.UNKNOWN_SERVER_ERROR, NONE]
 
@@ -290,3 +295,111 @@ def test_a_verified_request_returns_to_the_loop(broker, monkeypatch, configs):
     verifier.join()
     assert results(client) == [(NONE, 1)]
     assert threads == [threading.get_ident()]
+
+
+@pytest.fixture
+def expanded(monkeypatch):
+    """The sizes of the batches that are decompressed from now on."""
+    sizes, scan = [], produced.scan
+
+    def note(*arguments):
+        checked = scan(*arguments)
+        sizes.extend(filter(None, [checked.memory_bytes]))
+        return checked
+
+    monkeypatch.setattr(admission, "scan", note)
+    monkeypatch.setattr(batch_checks, "scan", note)
+    return sizes
+
+
+def test_the_pool_does_not_decompress_what_the_loop_has_checked(broker, pooled, expanded):
+    request = produce_request(new_topic(broker, partitions=2), batch([b"v"], codec=Codec.LZ4))
+    costly = PartitionProduceData(index=1, records=batch([bytes(3 << 20)], codec=Codec.ZSTD))
+    request.topic_data[0].partition_data.append(costly)
+    assert results(*send(broker, request)) == [(NONE, 0)] * 2
+    assert (len(pooled), len(expanded)) == (1, 2)
+
+
+def ask_for_verification(broker, monkeypatch, topic):
+    """Returns the client, and the questions to its coordinator."""
+    monkeypatch.setattr(broker.context.transaction_verifier, "verify", (questions := queue.SimpleQueue()).put)
+    records = batch([b"v"], codec=Codec.LZ4, producer_id=7, producer_epoch=0, base_sequence=0, transactional=True)
+    request = produce_request(topic, records)
+    request.transactional_id = "id"
+    return *send(broker, request), questions
+
+
+def test_a_request_that_has_waited_is_neither_parsed_nor_decompressed_again(broker, monkeypatch, expanded):
+    client, questions = ask_for_verification(broker, monkeypatch, new_topic(broker))
+    monkeypatch.setattr(admission, "_DECODE", None)
+    questions.get(timeout=30).answer(NONE)
+    assert (results(client), len(expanded)) == ([(NONE, 0)], 1)
+
+
+def test_a_request_that_has_waited_meets_its_topics_new_settings(broker, monkeypatch):
+    client, questions = ask_for_verification(broker, monkeypatch, topic := new_topic(broker))
+    log = broker.partition(topic).log
+    log.update_config(replace(log.config, cleanup_policy=("compact",)))
+    questions.get(timeout=30).answer(NONE)
+    assert results(client) == [(ErrorCode.INVALID_RECORD, -1)]
+
+
+def test_a_verdict_does_not_count_for_another_log(broker, monkeypatch):
+    client, questions = ask_for_verification(broker, monkeypatch, topic := new_topic(broker))
+    assert not broker.call(DeleteTopicsRequest(topic_names=[topic], timeout_ms=30_000), 5).responses[0].error_code
+    eventually(lambda: not broker.context.zk.exists(f"/brokers/topics/{topic}"), "the deletion")
+    create_topic(broker, topic)
+    questions.get(timeout=30).answer(NONE)
+    broker.reader.deliver()
+    assert not client.has_response
+    questions.get(timeout=30).answer(ErrorCode.INVALID_TXN_STATE)
+    assert results(client) == [(ErrorCode.INVALID_TXN_STATE, -1)]
+
+
+def test_a_held_request_keeps_no_more_than_the_parking_counts(broker, monkeypatch):
+    topic, coming = new_topic(broker, {"compression.type": "uncompressed"}), fresh_name()
+    parking = broker.context.parking
+    monkeypatch.setattr(broker.context.holds, "max_ms", 30_000)
+    parked, park = queue.SimpleQueue(), parking.park
+    monkeypatch.setattr(parking, "park", lambda request, wait: parked.put(request) or park(request, wait))
+    message = produce_request(topic, batch([bytes(10_000)], codec=Codec.ZSTD))
+    message.topic_data += batch_of(coming).topic_data
+    (client,) = send(broker, message)
+    request = parked.get(timeout=30)
+    assert sum(len(each.data) for _, each in request.parsed.checked.values()) <= request.size
+    create_topic(broker, coming)
+    assert results(client) == [(NONE, 0)]
+    assert broker.partition(topic).log.size > 10_000
+
+
+def test_a_question_that_cannot_be_asked_fails_its_own_request_only(broker, monkeypatch):
+    topic, questions = new_topic(broker), []
+
+    def fail_the_first(question):
+        questions.append(question)
+        if len(questions) == 1:
+            raise RuntimeError("a bug")
+        question.answer(NONE)
+
+    monkeypatch.setattr(broker.context.transaction_verifier, "verify", fail_the_first)
+    requests = [
+        produce_request(topic, batch([b"v"], producer_id=each, producer_epoch=0, base_sequence=0, transactional=True))
+        for each in (7, 8)
+    ]
+    requests[0].transactional_id, requests[1].transactional_id = "first", "second"
+    assert [*map(results, send(broker, *requests))] == [[(ErrorCode.UNKNOWN_SERVER_ERROR, -1)], [(NONE, 0)]]
+
+
+def test_a_drain_sees_a_write_until_its_purgatory_has_it(broker, monkeypatch):
+    """Otherwise the drain would end in between, and the stored batch would fail with the change of the leader."""
+    topic, replicas, seen = new_topic(broker), broker.context.replica_manager, []
+    broker.set_leader(topic, 0, 1, [1, 2])
+    watch = replicas.delayed.produce.try_complete_else_watch
+
+    def note(*arguments, **options):
+        seen.append(len(replicas.drains.admitted))
+        return watch(*arguments, **options)
+
+    monkeypatch.setattr(replicas.delayed.produce, "try_complete_else_watch", note)
+    send(broker, batch_of(topic))
+    assert (seen, replicas.drains.admitted) == ([1], set())

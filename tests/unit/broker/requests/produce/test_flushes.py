@@ -12,6 +12,7 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.append_types import AppendOrigin
 from odradek.log.segments import file_records
 from odradek.network.protocol.errors import ErrorCode
+from tests.support.appends import checked
 from tests.support.wire import batch
 from tests.unit.broker.requests.driven import driven_broker
 from tests.unit.broker.requests.produce.test_costs import are_unlocked, batch_of, held, new_topic, results, send
@@ -36,7 +37,7 @@ def topic(broker):
 
 def write(log):
     run = leader_appends.Run(AppendOrigin.CLIENT, lambda _: False)
-    run.add([(0, batch([b"v"]))], log)
+    run.batches[0] = checked(log, batch([b"v"]))
     leader_appends.write_run(log, run, run.batches, log.latest_epoch)
     assert run.size > 0
     assert not run.aside

@@ -1,30 +1,24 @@
-"""The response that the protocol codec encodes for a Produce request."""
+"""The response to a Produce request that repeats itself."""
 
-from types import SimpleNamespace
-
-from odradek.broker.replication.results import PartitionAppendResult
-from odradek.broker.requests.produce.responses import respond_with
-from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from tests.support.wire import batch
+from tests.unit.broker.requests.driven import driven_broker
+from tests.unit.broker.requests.produce.producing import create_topic
 
 
-def test_each_topic_and_partition_is_answered_once():
+def test_each_topic_and_partition_is_answered_once_and_its_last_batch_counts(tmp_path):
+    one, two, three = (batch([b"v"] * count) for count in (1, 2, 3))
     topics = [
-        TopicProduceData(name=name, partition_data=[PartitionProduceData(index=index) for index in indexes])
-        for name, indexes in (("a", [1, 0, 1]), ("b", [0]), ("a", [0]))
+        TopicProduceData(name=name, partition_data=[PartitionProduceData(index=n, records=each) for n, each in sent])
+        for name, sent in (("a", [(1, one), (0, one), (1, two)]), ("b", [(0, None)]), ("a", [(0, three)]))
     ]
-    sent = []
-    call = SimpleNamespace(
-        request=ProduceRequest(acks=1, topic_data=topics),
-        header=SimpleNamespace(api_version=9),
-        respond=sent.append,
-    )
-    failed = {TopicPartition("b", 0): PartitionAppendResult(ErrorCode.INVALID_RECORD)}
-    results = {TopicPartition("a", n): PartitionAppendResult(ErrorCode.NONE, 7 + n) for n in (0, 1)}
-    respond_with(call, failed | results)
-    [response] = sent
+    with driven_broker(tmp_path) as broker:
+        create_topic(broker, "a", 2)
+        create_topic(broker, "b")
+        response = broker.call(ProduceRequest(acks=1, topic_data=topics), 9)
+        assert [broker.partition("a", number).log.log_end_offset for number in (0, 1)] == [3, 2]
     assert [
         (topic.name, [(each.index, each.error_code, each.base_offset) for each in topic.partition_responses])
         for topic in response.responses
-    ] == [("a", [(1, 0, 8), (0, 0, 7)]), ("b", [(0, ErrorCode.INVALID_RECORD, -1)])]
+    ] == [("a", [(1, 0, 0), (0, 0, 0)]), ("b", [(0, ErrorCode.INVALID_RECORD, -1)])]

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from odradek.broker.requests.produce.routes import Routes
+from odradek.broker.requests.kept.routes import Routes
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from tests.support.polling import eventually
@@ -36,7 +36,7 @@ def produce(broker, topic, value=b"v"):
 
 
 def test_only_routes_to_local_logs_are_kept(broker, topic):
-    routes = Routes(broker.context)
+    routes = Routes(broker.context.metadata_cache, broker.context.replica_manager)
     kept = routes.find(topic, 0)
     assert [routes.find(*each).error for each in ((topic, 1), ("missing", 0), (b"?" * 16, 0))] == [
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,

@@ -6,19 +6,14 @@ from random import Random
 
 import pytest
 
-from odradek.broker.requests.produce import wire
-from odradek.network.protocol.errors import ErrorCode, ProtocolError
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader, decode_response, encode_request
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
-from odradek.network.protocol.messages.produce import ProduceRequest
 from tests import sized
 from tests.support.kafka4 import KAFKA4
-from tests.support.native_walk import compiled
 from tests.support.polling import eventually
-from tests.support.versions import versions_of
-from tests.support.wire import produce_request
 from tests.unit.broker.requests.driven import driven_broker
-from tests.unit.broker.requests.produce.producing import TOPICS, VERSIONS, Producer, allow_writes, create_topic
+from tests.unit.broker.requests.produce.producing import TOPICS, Producer, allow_writes, create_topic
 from tests.unit.broker.requests.test_same_responses import topic_ids, translated
 
 CLIENTS, OWN_PARTITIONS = 4, 3
@@ -57,18 +52,6 @@ def brokers(tmp_path_factory):
         prepare(one)
         prepare(other)
         yield one, other
-
-
-@pytest.fixture(scope="module")
-def native_split(tmp_path_factory):
-    return compiled(tmp_path_factory).split
-
-
-@pytest.fixture(params=["c", "python"])
-def split(request, monkeypatch):
-    chosen = request.getfixturevalue("native_split") if request.param == "c" else wire.split_in_python
-    monkeypatch.setattr(wire, "_split", chosen)
-    return chosen
 
 
 def response_after_replication(broker, client):
@@ -129,41 +112,3 @@ def test_generated_requests(brokers, seed):
     assert errors[ErrorCode.NONE] > 100
     assert errors[ErrorCode.TOPIC_AUTHORIZATION_FAILED]
     assert len(errors) >= 8
-
-
-@pytest.mark.parametrize("version", versions_of(ProduceRequest, wire.FIRST_VERSION))
-def test_the_parser_takes_a_plain_request_without_the_codec(version, split):
-    assert wire.parse(bytes(produce_request("t", b"records").encode(version)), 0, version, 2) is not None
-    assert version in wire.SUCCESS_LAYOUTS
-
-
-@pytest.mark.parametrize("seed", sized.seeds(4))
-def test_the_parser_reads_what_the_codec_reads_or_leaves_it_to_the_codec(seed, split):
-    random = Random(seed)
-    producer, parsed_count = Producer(random, 0, list(range(random.choice((3, 130))))), 0
-    for version in VERSIONS * 3:
-        message, _ = producer.request({name: random.randbytes(16) for name in TOPICS}, version)
-        intact = bytes(message.encode(version))
-        for attempt in range(25):
-            body = bytearray(intact)
-            if attempt % 3 == 1:
-                del body[random.randrange(len(body)) :]
-            elif attempt:
-                near_the_start = random.randrange(min(len(body), 40))
-                at = random.choice((near_the_start, -random.randrange(1, 5), random.randrange(len(body))))
-                body[at] = random.choice((0, 1, 2, 0x7F, 0x80, 0x81, 0xFF))
-            parsed = wire.parse(random.choice((bytes, memoryview))(b"head" + body), 4, version, 1 << 40)
-            if not attempt:  # both parsers take what clients send
-                flags = version >= ProduceRequest.FLEXIBLE_VERSION, version >= 13
-                for limit in (2, 1 << 40) if version >= wire.FIRST_VERSION else ():
-                    assert split(intact, 0, *flags, limit) == wire.split_in_python(intact, 0, *flags, limit)
-            if parsed is None:
-                continue
-            parsed_count += 1
-            try:
-                expected = wire.of_message(ProduceRequest.decode_from(bytes(body), 0, version)[0], version)
-            except ProtocolError:
-                pytest.fail(f"version {version}: the codec refuses {bytes(body[:80])!r}")
-            assert parsed[:3] == expected[:3]
-            assert [(key, batches) for key, _, batches in parsed[3]] == [(key, each) for key, _, each in expected[3]]
-    assert parsed_count > 200

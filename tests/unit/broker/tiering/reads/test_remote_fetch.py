@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from odradek.broker.replication.results import ClientMetadata
-from odradek.broker.replication.waiting.reader import MAX_DOWNLOADS
+from odradek.broker.requests.fetch.subscriptions import MAX_DOWNLOADS
 from odradek.broker.tiering.reads.chunk_cache import CachedChunk
 from odradek.broker.tiering.settings import Quota
 from odradek.log.partition.leader_epoch import EpochEntry

@@ -15,6 +15,7 @@ from odradek.log.partition.local import read_checks
 from odradek.log.partition.local.read_checks import MUST_WAIT
 from odradek.log.partition.offset_lookup import MAX_TIMESTAMP, fetch_offset_by_timestamp
 from odradek.log.records.old_formats import iter_entries
+from odradek.log.segments.offset_index import OffsetIndex
 from odradek.platform import page_cache
 from odradek.platform.page_cache import is_cached
 from tests import sized
@@ -77,6 +78,14 @@ def test_readers_of_one_backlog_share_one_check_of_it(backlog):
     for size in (5_000, 1, 777, 1 << 20):
         backlog.consume(size, may_wait=size == 5_000)
     assert sum(backlog.checks) == backlog.log.size
+
+
+@pytest.mark.parametrize("may_wait", [False, True])
+def test_a_read_searches_the_index_once(backlog, may_wait):
+    backlog.consume()
+    with mock.patch.object(OffsetIndex, "_floor_slot", autospec=True, side_effect=OffsetIndex._floor_slot) as search:
+        assert backlog.read(100, may_wait=may_wait)[0].base_offset == 100
+    assert search.call_count == 1
 
 
 def test_sixteen_readers_at_different_places_keep_their_ranges(backlog):

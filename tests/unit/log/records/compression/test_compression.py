@@ -16,7 +16,15 @@ from hypothesis import strategies as st
 
 from odradek.log.errors import DecompressionError, RecordTooLargeError, UnknownCompressionError
 from odradek.log.records.compression import readers
-from odradek.log.records.compression.codecs import Codec, codec_for, codec_named, compress, decompress, decompress_into
+from odradek.log.records.compression.codecs import (
+    Codec,
+    codec_for,
+    codec_named,
+    compress,
+    decompress,
+    decompress_into,
+    pieces_of,
+)
 from odradek.log.records.compression.readers import xxh32
 from tests import sized
 
@@ -220,7 +228,7 @@ def _outcome(codec: Codec, packed: bytes, limit: int) -> bytes | type[Exception]
 
 def _outcome_of_reader(codec: Codec, packed: bytes, limit: int) -> bytes | type[Exception]:
     try:
-        return b"".join(readers.READERS[codec](packed, limit))
+        return b"".join(pieces_of(codec, packed, limit))
     except DecompressionError:
         return DecompressionError
     except readers.OverLimit:

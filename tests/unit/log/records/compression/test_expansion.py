@@ -1,20 +1,23 @@
-"""The expanders, on the framings that clients write and beside the readers that define validity."""
+"""Decompression in both forms, on the framings that clients write and beside other readers."""
 
+import gzip
 import random
 import struct
 import tracemalloc
-from concurrent.futures import ThreadPoolExecutor
 
+import cramjam
 import lz4.frame
 import pytest
 import zstandard
 
 from odradek.log.errors import DecompressionError
-from odradek.log.records.compression import expansion
-from odradek.log.records.compression.codecs import compress, decompress
-from odradek.log.records.compression.expansion import EXPANDERS, QUICK_LIMIT
-from odradek.log.records.compression.readers import LZ4_HEADER, MAX_PIECE, READERS, XERIAL_HEADER, OverLimit
+from odradek.log.records import core
+from odradek.log.records.compression import expansion, readers
+from odradek.log.records.compression.codecs import compress, decompress, pieces_of
+from odradek.log.records.compression.expansion import QUICK_LIMIT
+from odradek.log.records.compression.readers import LZ4_HEADER, MAX_PIECE, XERIAL_HEADER, OverLimit
 from tests.support.compressed_payloads import FRAMINGS
+from tests.support.loops import interpreted
 
 framings = pytest.mark.parametrize(("codec", "write"), FRAMINGS.values(), ids=FRAMINGS)
 
@@ -22,6 +25,25 @@ framings = pytest.mark.parametrize(("codec", "write"), FRAMINGS.values(), ids=FR
 def text(size, seed=0):
     rng = random.Random(seed)
     return b"".join(b'{"user": %d, "event": "click"}' % rng.getrandbits(20) for _ in range(size // 28 + 1))[:size]
+
+
+def expanded(codec, payload, limit, thorough=False, forms=(core, expansion)):
+    return forms[1].expand(forms[0].Reader(payload), codec, limit, False, limit <= QUICK_LIMIT and not thorough)
+
+
+def unframed_snappy(payload):
+    if not payload.startswith(XERIAL_HEADER[:8]):
+        return cramjam.snappy.decompress_raw(payload)
+    at, plain = 0, b""
+    while at < len(payload):
+        size = 12 if payload.startswith(XERIAL_HEADER[:4], at) else int.from_bytes(payload[at : at + 4])
+        if not payload.startswith(XERIAL_HEADER[:4], at):
+            plain += bytes(cramjam.snappy.decompress_raw(payload[at + 4 : at + 4 + size]))
+        at += 4 + size
+    return plain
+
+
+OTHER_READERS = {1: gzip.decompress, 2: unframed_snappy, 3: lz4.frame.decompress, 4: cramjam.zstd.decompress}
 
 
 def outcome(function, *arguments):
@@ -40,30 +62,24 @@ def test_the_limit_is_exact(codec, write, size):
         packed = write(plain)
         for payload in (packed, memoryview(bytearray(b"head" + packed))[4:]):
             for limit in (size, QUICK_LIMIT, 1 << 27):
-                found = EXPANDERS[codec](payload, limit)
+                found = expanded(codec, payload, limit)
                 assert type(found) is bytes
                 assert found == plain
-            assert EXPANDERS[codec](payload, size - 1) is None
+            assert expanded(codec, payload, size - 1) is None
 
 
 @framings
 def test_large_output_comes_in_bounded_pieces(codec, write):
     plain = text(1000) * 20_000
     packed = write(plain)
-    assert EXPANDERS[codec](packed, len(plain)) == plain
-    assert EXPANDERS[codec](packed, len(plain) - 1) is None
-    assert max(map(len, READERS[codec](packed, len(plain)))) <= 4 * MAX_PIECE
+    assert expanded(codec, packed, len(plain)) == plain
+    assert expanded(codec, packed, len(plain) - 1) is None
+    assert max(map(len, pieces_of(codec, packed, len(plain)))) <= 4 * MAX_PIECE
 
 
 @framings
-def test_a_small_batch_needs_no_reader(codec, write, monkeypatch):
-    monkeypatch.delattr(expansion, "join")
-    assert EXPANDERS[codec](write(text(16_000)), 65_536) == text(16_000)
-
-
-@framings
-def test_damaged_payloads_are_judged_as_by_the_reader(codec, write):
-    rng = random.Random(codec)
+def test_damaged_payloads_are_judged_alike(codec, write):
+    rng, source, compared = random.Random(codec), (interpreted(core), interpreted(expansion)), 0
     good = [write(text(size)) for size in (5, 300, 5000, 70_000)]
     for _ in range(1500):
         payload = bytearray(rng.choices(good, (5, 10, 5, 1))[0])
@@ -78,11 +94,17 @@ def test_damaged_payloads_are_judged_as_by_the_reader(codec, write):
             case _:
                 payload[at] ^= 1 << rng.randrange(8)
         limit = rng.choice((0, 299, 300, 65_536, 1 << 27))
-        expected = outcome(lambda *given: b"".join(READERS[codec](*given)), payload, limit)
-        found = outcome(EXPANDERS[codec], payload, limit, True)
-        # Of a payload that is both damaged and too large, either fault may be found first.
-        assert found == expected or {found, expected} == {None, DecompressionError}, payload.hex()
-        assert outcome(EXPANDERS[codec], payload, limit) in (found, None)
+        found = outcome(expanded, codec, payload, limit, True)
+        assert found == outcome(expanded, codec, payload, limit, True, source), payload.hex()
+        assert outcome(expanded, codec, payload, limit) in (found, None)
+        try:
+            expected = bytes(OTHER_READERS[codec](bytes(payload)))
+        except Exception:  # as in Java, gzip and lz4 ignore what follows them, and lz4 the checksum of its content
+            assert codec in (1, 3) or type(found) is not bytes, payload.hex()
+        else:
+            assert type(found) is not bytes or found == expected, payload.hex()
+            compared += found == expected
+    assert compared or write is FRAMINGS["zstd-small-window"][1]
 
 
 FRAGMENTED = {
@@ -90,7 +112,6 @@ FRAGMENTED = {
     "snappy blocks": (2, XERIAL_HEADER + b"\0\0\0\3\1\0x" * 1000),
     "snappy headers": (2, XERIAL_HEADER * 1000 + compress(2, b"x" * 1000)),
     "lz4 blocks": (3, LZ4_HEADER + b"\1\0\0\x80x" * 1000 + bytes(4)),
-    "lz4 checksums": (3, lz4.frame.compress(b"x" * 1000, block_linked=False, block_checksum=True)),
     "zstd frames": (4, compress(4, b"x") * 1000),
     "zstd skippable frames": (4, struct.pack("<II", 0x184D2A50, 0) * 1000 + compress(4, b"x" * 1000)),
 }
@@ -98,8 +119,8 @@ FRAGMENTED = {
 
 @pytest.mark.parametrize(("codec", "payload"), FRAGMENTED.values(), ids=FRAGMENTED)
 def test_an_expensive_payload_is_left_to_a_caller_with_a_large_limit(codec, payload):
-    assert EXPANDERS[codec](payload, QUICK_LIMIT) is None
-    assert EXPANDERS[codec](payload, QUICK_LIMIT + 1) == decompress(codec, payload, 1000) == b"x" * 1000
+    assert expanded(codec, payload, QUICK_LIMIT) is None
+    assert expanded(codec, payload, QUICK_LIMIT + 1) == decompress(codec, payload, 1000) == b"x" * 1000
 
 
 @pytest.mark.parametrize(
@@ -109,25 +130,27 @@ def test_an_expensive_payload_is_left_to_a_caller_with_a_large_limit(codec, payl
 def test_a_declared_size_is_not_allocated(codec, payload):
     tracemalloc.start()
     try:
-        assert outcome(EXPANDERS[codec], payload, 65_536) is None
-        assert outcome(EXPANDERS[codec], payload, 1 << 27) is DecompressionError
+        assert outcome(expanded, codec, payload, 65_536) is None
+        assert outcome(expanded, codec, payload, 1 << 27) is DecompressionError
         assert tracemalloc.get_traced_memory()[1] < 1 << 20
     finally:
         tracemalloc.stop()
 
 
-def test_each_thread_reuses_its_own_zstd_context(monkeypatch):
+def test_a_zstd_context_is_reused_but_never_shared(monkeypatch):
     created, create = [], zstandard.ZstdDecompressor
-    monkeypatch.setattr(zstandard, "ZstdDecompressor", lambda **options: created.append(1) or create(**options))
+    monkeypatch.setattr(zstandard, "ZstdDecompressor", lambda: created.append(1) or create())
+    monkeypatch.setattr(readers, "_idle_contexts", [])
     payloads = [FRAMINGS[name][1](text(500)) for name in ("zstd-stream", "zstd-content-size")] * 5
-    for threads in (1, 2):
-        with ThreadPoolExecutor(1) as pool:
-            assert set(pool.map(EXPANDERS[4], payloads, [500] * 10)) == {text(500)}
-        assert len(created) == threads
+    assert {decompress(4, payload) for payload in payloads} == {text(500)}
+    assert len(created) == 1
+    large = text(1000) * 10_000
+    pieces = pieces_of(4, compress(4, large), len(large))
+    first = bytes(next(pieces))
+    assert decompress(4, payloads[0]) == text(500)
+    assert first + b"".join(pieces) == large
+    assert (len(created), len(readers._idle_contexts)) == (2, 1)
 
 
-def test_zstandard_is_not_used_if_its_library_is_older_than_the_readers(monkeypatch):
-    monkeypatch.setattr(zstandard, "ZSTD_VERSION", (1, 0, 0))
-    monkeypatch.delattr(zstandard, "ZstdDecompressor")
-    with ThreadPoolExecutor(1) as pool:
-        assert pool.submit(decompress, 4, compress(4, b"abc")).result() == b"abc"
+def test_lz4_blocks_with_checksums_are_read():
+    assert decompress(3, lz4.frame.compress(text(200_000), block_linked=False, block_checksum=True)) == text(200_000)

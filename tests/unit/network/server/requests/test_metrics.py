@@ -71,7 +71,7 @@ def test_a_flush_counts_what_each_request_took() -> None:
     marks: Counter[str] = Counter()
     requests = [finished(choice, number) for number in range(900)]
     for request, done in requests:
-        metrics.record(request, done)
+        metrics.record([request], done)
         for name, ns in zip(_TIMES, parts_ns(request, done), strict=True):
             expected[name, ns // _MS] += 1
         expected["TotalTimeMs", (done - request.received_ns) // _MS] += 1
@@ -89,3 +89,17 @@ def test_a_flush_counts_what_each_request_took() -> None:
     assert recorder.marked == marks
     assert metrics.requests == 900
     assert metrics.request_bytes == sum(request.size for request, _ in requests)
+
+
+def test_requests_that_are_answered_together_keep_their_own_figures() -> None:
+    recorder: Any = Recorder()
+    metrics = RequestMetrics(recorder)
+    model, _ = finished(random.Random(1), 0)
+    plain = vars(model) | {"header": SimpleNamespace(api_key=0, api_version=7), "throttle_time_ms": 0}
+    old = {"header": SimpleNamespace(api_key=0, api_version=2)}
+    changes = [{}, {}, {"throttle_time_ms": 7}, {}, old, {}, {"received_ns": model.received_ns - 30 * _MS}]
+    metrics.record([SimpleNamespace(**plain | change) for change in changes], model.received_ns + 20 * _MS)
+    metrics.flush()
+    assert (recorder.seen["ThrottleTimeMs", 7], recorder.seen["ThrottleTimeMs", 0]) == (1, 6)
+    assert (recorder.seen["TotalTimeMs", 50], recorder.seen["TotalTimeMs", 20]) == (1, 6)
+    assert (recorder.marked["DeprecatedRequestsPerSec 2"], recorder.marked["RequestsPerSec 7"]) == (1, 6)

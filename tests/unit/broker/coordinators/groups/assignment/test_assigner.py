@@ -18,9 +18,11 @@ from odradek.broker.coordinators.groups.consumer.config import ConsumerGroupConf
 from odradek.broker.requests.gates import busy_groups
 from odradek.broker.requests.gates.busy_groups import GroupGate
 from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.errors import ErrorCode
 from tests.support.consumer_groups import CONFIG, Client, group_of
 from tests.support.groups import Coordinator
 from tests.unit.broker.coordinators.groups.share.harness import Shares
+from tests.unit.broker.requests.parked import open_parking
 
 LARGE = 600
 
@@ -138,14 +140,14 @@ def test_a_group_overrides_the_broker():
 
 @pytest.mark.parametrize("is_loading", [False, True])
 def test_requests_for_a_busy_group_wait_without_a_thread(is_loading):
-    coordinator, gate, dispatched = Assigning(4), GroupGate(), []
+    coordinator, gate, dispatched = Assigning(4), GroupGate(open_parking()), []
     coordinator.joined("a")
     if is_loading:  # the loads of other partitions take all of the scheduler's threads
         coordinator.scheduler.tick = lambda: None
     taken, released = threading.Event(), threading.Event()
 
     def call(number):
-        raw = Mock(dispatch_again=lambda: dispatched.append(number))
+        raw = Mock(size=0, dispatch_again=lambda: dispatched.append(number))
         broker = SimpleNamespace(group_coordinator=coordinator.core)
         header = SimpleNamespace(api_key=ApiKey.OFFSET_COMMIT)
         return SimpleNamespace(broker=broker, header=header, request=SimpleNamespace(group_id="g"), raw=raw)
@@ -168,14 +170,14 @@ def test_requests_for_a_busy_group_wait_without_a_thread(is_loading):
 
 
 def test_a_group_that_is_often_busy_sends_few_requests_back(monkeypatch):
-    coordinator, gate, queue = Assigning(4), GroupGate(), deque()
+    coordinator, gate, queue = Assigning(4), GroupGate(open_parking()), deque()
     coordinator.joined("a")
     tries = itertools.count()
     monkeypatch.setattr(busy_groups, "_is_free", lambda *_: next(tries) % 10 > 1)
     broker, header = SimpleNamespace(group_coordinator=coordinator.core), SimpleNamespace(api_key=ApiKey.OFFSET_COMMIT)
     for _ in range(300):
         call = SimpleNamespace(broker=broker, header=header, request=SimpleNamespace(group_id="g"))
-        call.raw = Mock(dispatch_again=partial(queue.append, call))
+        call.raw = Mock(size=0, dispatch_again=partial(queue.append, call))
         queue.append(call)
     dispatched = served = 0
     for _ in range(200):
@@ -187,14 +189,14 @@ def test_a_group_that_is_often_busy_sends_few_requests_back(monkeypatch):
 
 
 def test_requests_that_wait_for_a_group_hear_at_once_that_it_has_moved(monkeypatch):
-    coordinator, gate, queue = Assigning(4), GroupGate(), deque()
+    coordinator, gate, queue = Assigning(4), GroupGate(open_parking()), deque()
     coordinator.joined("a")
     broker, header = SimpleNamespace(group_coordinator=coordinator.core), SimpleNamespace(api_key=ApiKey.OFFSET_COMMIT)
     with monkeypatch.context() as patch:
         patch.setattr(busy_groups, "_is_free", lambda *_: False)
         for _ in range(300):
             call = SimpleNamespace(broker=broker, header=header, request=SimpleNamespace(group_id="g"))
-            call.raw = Mock(dispatch_again=partial(queue.append, call))
+            call.raw = Mock(size=0, dispatch_again=partial(queue.append, call))
             assert gate.takes(call)
     coordinator.core.owned.unload(coordinator.core.partition_for("g"), None)
     served = 0
@@ -203,3 +205,14 @@ def test_requests_that_wait_for_a_group_hear_at_once_that_it_has_moved(monkeypat
         while queue:
             served += not gate.takes(queue.popleft())
     assert served == 300
+
+
+def test_a_request_for_a_busy_group_that_finds_no_room_is_refused_and_takes_no_thread(monkeypatch):
+    coordinator, gate, refused = Assigning(4), GroupGate(open_parking()), []
+    coordinator.joined("a")
+    monkeypatch.setattr(busy_groups, "_is_free", lambda *_: False)
+    monkeypatch.setattr(busy_groups, "fail_call", lambda call, error: refused.append((call, error.code)))
+    broker, header = SimpleNamespace(group_coordinator=coordinator.core), SimpleNamespace(api_key=ApiKey.OFFSET_COMMIT)
+    calls = [Mock(broker=broker, header=header, request=Mock(group_id="g"), raw=Mock(size=40 << 20)) for _ in range(2)]
+    assert all(map(gate.takes, calls))
+    assert refused == [(calls[1], ErrorCode.COORDINATOR_NOT_AVAILABLE)]

@@ -54,6 +54,23 @@ def test_a_load_removes_the_offsets_of_a_topic_that_was_deleted_meanwhile(has_ka
     assert store.running.committed() == without_registry(store) == {"u-0": 7}
 
 
+@pytest.mark.parametrize("is_replaced", [False, True], ids=["unknown", "replaced by mistake"])
+def test_offsets_outlast_a_restore_that_lacks_their_topic(is_replaced):
+    store = store_with_offsets()
+    topic_id, store.registry.restored = store.topics.topic_ids["t"], len(store.log.batches[store.number])
+    store.commit(501, name="t-1")
+    store.recreate(2 * is_replaced)
+    store.restart()
+    assert store.offset() == (-1 if is_replaced else 500)
+    store.running.core.removal.expire()
+    if is_replaced:
+        store.delete_topic()
+    store.topics.set("t", 2)
+    store.topics.topic_ids["t"] = topic_id
+    store.restart()
+    assert store.running.committed() == {"t-0": 500, "u-0": 7}
+
+
 def test_a_load_removes_an_offset_without_an_id_if_its_partition_is_gone():
     store = Store(has_kafka4=False)
     store.commit(500, name="t-1")

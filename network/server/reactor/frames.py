@@ -1,0 +1,72 @@
+"""From the bytes of a connection to frames, each an int32 size and as many bytes, and from a frame to a request."""
+
+from __future__ import annotations
+
+from struct import Struct
+from typing import Final
+
+from odradek.network.protocol.api import API, ApiKey
+from odradek.network.protocol.errors import ProtocolError
+from odradek.network.protocol.header import RequestHeader, decode_request_header
+from odradek.network.server.connections.server_connection import Frame, KnownHeader, ServerConnection
+from odradek.network.server.requests.request import Request, Responder
+
+_INT: Final = Struct(">i").unpack_from
+_KNOWN_HEADER_BYTES: Final = 1 << 10
+_FRAMES_AT_ONCE: Final = 64
+"""A read may hold thousands of tiny frames, whose objects would take many times the memory of their bytes."""
+
+
+class UnservedError(ProtocolError):
+    """The header names an API or a version that no broker serves."""
+
+    def __init__(self, header: RequestHeader) -> None:
+        super().__init__(repr(header))
+        self.header = header
+
+
+def cut_frames(data: bytes, small: int) -> tuple[list[Frame], bytes]:
+    """The first frames that begin in `data`, and the rest, which must be put before the next bytes.
+
+    An incomplete frame of up to `small` bytes stays in the rest. Any other is the last frame, and is shorter than its
+    size, which may also be negative.
+    """
+    frames: list[Frame] = []
+    at, end = 0, len(data)
+    while at + 4 <= end and len(frames) < _FRAMES_AT_ONCE:
+        (size,) = _INT(data, at)
+        start, at = at + 4, at + 4 + size
+        if not start <= at <= end:
+            if 0 <= size <= small:
+                return frames, data[start - 4 :]
+            frames.append((size, memoryview(data)[start:]))
+            return frames, b""
+        frames.append((size, data[start:at]))
+    return frames, data[at:]
+
+
+def cut_more(connection: ServerConnection, small: int) -> None:
+    """Whoever takes the last frame of `connection.ahead` calls this, since the rest may hold further ones."""
+    frames, connection.rest = cut_frames(connection.rest, small)
+    connection.ahead += frames
+
+
+def request_in(frame: bytes | memoryview, connection: ServerConnection, responder: Responder, now_ns: int) -> Request:
+    """Raises ProtocolError. A connection's headers differ in little but the correlation id, so the last one is kept."""
+    known = connection.last_header
+    if known is None or frame[:4] != known.start or frame[8 : known.body_offset] != known.tail:
+        known = _decode_header(frame)
+        connection.last_header = known if 0 < len(known.tail) < _KNOWN_HEADER_BYTES else None
+    header = RequestHeader(known.api_key, known.api_version, _INT(frame, 4)[0], known.client_id, known.unknown_tags)
+    return Request(header, known.spec, frame, known.body_offset, connection.info, responder, connection, now_ns)
+
+
+def _decode_header(frame: bytes | memoryview) -> KnownHeader:
+    header, offset = decode_request_header(frame)
+    spec = API.get(header.api_key)
+    if spec is None or not (spec.serves(header.api_version) or header.api_key == ApiKey.API_VERSIONS):
+        raise UnservedError(header)
+    start, tail = bytes(frame[:4]), bytes(frame[8 : min(offset, 8 + _KNOWN_HEADER_BYTES)])
+    return KnownHeader(
+        start, tail, offset, spec, header.api_key, header.api_version, header.client_id, header.unknown_tags
+    )

@@ -1,0 +1,147 @@
+"""Chooses between the two forms of the hot loops: the modules that have a `.pxd` file of C types beside them.
+
+`hatch_build.py` compiles all of them into one library in this folder, and lists them in a manifest. The library has no
+module's name, so Python finds it only through `FINDER`. A process thus runs all loops compiled, or none.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import sys
+from collections.abc import Iterator
+from importlib.machinery import ExtensionFileLoader, ModuleSpec
+from types import ModuleType
+
+SWITCH = "ODRADEK_NO_EXTENSIONS"
+MANIFEST = "loops.txt"
+RUNTIME = "odradek.platform.cython_runtime"
+"""The module of the library that has the code which Cython would otherwise repeat in every loop."""
+
+_FOLDER = os.path.dirname(__file__)
+_PACKAGE = os.path.dirname(_FOLDER)
+_INSTALL = "install Odradek here with pip's --force-reinstall and --no-cache-dir; -v shows what keeps it from compiling"
+
+
+def sources(folders: dict[str, str]) -> dict[str, bytes]:
+    """The `.pxd` files and their modules, by their paths in a wheel. `folders` maps such paths to real ones."""
+    found = {}
+    for prefix, top in folders.items():
+        for folder, inner, names in os.walk(top):
+            inner[:] = [name for name in inner if name != "__pycache__"]
+            typed = [name.removesuffix(".pxd") for name in names if name.endswith(".pxd") and name[0] != "."]
+            for name in {stem + suffix for stem in typed for suffix in (".pxd", ".py")}.intersection(names):
+                with open(os.path.join(folder, name), "rb") as file:
+                    path = f"{prefix}{folder.removeprefix(top)}/{name}".replace(os.sep, "/")
+                    found[path] = file.read().replace(b"\r\n", b"\n")
+    return found
+
+
+def installed_sources() -> dict[str, bytes]:
+    return sources({"odradek": _PACKAGE} | _links())
+
+
+def _links() -> dict[str, str]:
+    """Only in a checkout are the package's folders links."""
+    return {f"odradek/{each.name}": each.path for each in os.scandir(_PACKAGE) if each.is_symlink() and each.is_dir()}
+
+
+def manifest_of(files: dict[str, bytes]) -> str:
+    """Its lines are the digest of the sources, and the library's modules."""
+    import hashlib  # an installed broker does not pay for it
+
+    digest = hashlib.sha256(repr(sorted(files.items())).encode()).hexdigest()[:16]
+    modules = sorted(path.removesuffix(".py").replace("/", ".") for path in files if path.endswith(".py"))
+    return "\n".join([digest, RUNTIME, *modules, ""])
+
+
+def library_of(manifest: str) -> str:
+    """The name of the file that has these sources, compiled for this kind of machine and interpreter."""
+    machine = "any"
+    if sys.platform != "win32":
+        machine = os.uname().machine
+    python = sys.implementation.name + getattr(sys, "abiflags", "")
+    return f"loops-{manifest.split()[0]}-{python}-{sys.platform}-{machine}.abi3.so"
+
+
+def _read(name: str) -> bytes:
+    """A file of this folder, which may be in a zip."""
+    return bytes(__spec__.loader.get_data(os.path.join(_FOLDER, name)))  # type: ignore[union-attr]
+
+
+@contextlib.contextmanager
+def _as_file(library: str) -> Iterator[str]:
+    """Python loads nothing from a zip. An installed Odradek may have the same library; else it gets a private copy."""
+    for package in (_PACKAGE, *sys.modules["odradek"].__path__):
+        if os.path.exists(path := os.path.join(package, "platform", library)):
+            yield path
+            return
+    import tempfile
+
+    content = _read(library)
+    # Where the folder of temporary files is mounted with noexec, that of the zip may not be.
+    is_barred = sys.platform == "linux" and os.statvfs(tempfile.gettempdir()).f_flag & os.ST_NOEXEC
+    beside_zip = os.path.dirname(getattr(__spec__.loader, "archive", ""))
+    with tempfile.TemporaryDirectory(prefix="odradek-loops-", dir=beside_zip if is_barred else None) as folder:
+        with open(path := os.path.join(folder, library), "wb") as file:
+            file.write(content)
+        yield path
+
+
+class _Loader(ExtensionFileLoader):
+    """Opens the library at once, so that its file may be gone when the module is imported."""
+
+    def __init__(self, name: str, path: str) -> None:
+        super().__init__(name, path)
+        self.spec = ModuleSpec(name, self, origin=path)
+        self.spec.has_location = True
+        self._created = [super().create_module(self.spec)]
+
+    def create_module(self, spec: ModuleSpec) -> ModuleType:
+        return self._created.pop() if self._created else super().create_module(spec)
+
+
+class Finder:
+    """Imports the loops from the library. It decides at the first of them, and keeps its decision."""
+
+    def __init__(self) -> None:
+        self._manifest = ""
+        with contextlib.suppress(OSError):
+            self._manifest = _read(MANIFEST).decode()
+        self.modules = frozenset(self._manifest.split()[1:])
+        self._specs: dict[str, ModuleSpec] = {}
+
+    def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
+        return self._specs[name] if name in self.modules and self.obstacle is None else None
+
+    @functools.cached_property
+    def obstacle(self) -> str | None:
+        """Why the sources are run instead, and what to do about it."""
+        if os.environ.get(SWITCH, "") not in ("", "0"):
+            return f"{SWITCH} is set"
+        if not self.modules:
+            return f"they were not compiled; {_INSTALL}"
+        # An installer replaces the library with the sources, but git and editors do not.
+        if os.path.isdir(_PACKAGE) and _links() and self._manifest != manifest_of(installed_sources()):
+            return "their sources have changed; repeat `pip install --editable .`, or run `make loops`"
+        try:
+            with _as_file(library_of(self._manifest)) as path:
+                self._specs = {name: _Loader(name, path).spec for name in self.modules}
+        except (ImportError, OSError) as error:
+            return f"no library of theirs loads on this platform ({error}); {_INSTALL}"
+        return None
+
+
+FINDER = Finder()
+
+
+def is_compiled() -> bool:
+    return FINDER.obstacle is None
+
+
+def slower_notice() -> str | None:
+    """What a broker or a job says once if it runs the sources. Windows has no other form, so there it says nothing."""
+    if is_compiled() or sys.platform == "win32":
+        return None
+    return f"Odradek's loops over records run uncompiled, which is slower, because {FINDER.obstacle}"

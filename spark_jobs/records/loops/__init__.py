@@ -1,1 +1,0 @@
-"""Compiles the hot loops of decoding and encoding, or runs them as plain Python."""
