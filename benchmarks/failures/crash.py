@@ -29,7 +29,7 @@ from pathlib import Path
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from benchmarks.failures.failover import wait
+from benchmarks.failures.waiting import wait
 from benchmarks.method.clusters import comparable_cluster, comparable_kraft
 from odradek.dev.children.child import free_ports
 from odradek.dev.zookeeper.apache import ZooKeeperServer

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.interference.aged.measure import WAIT_MS, at_rest, used_by, write_each
-from benchmarks.interference.beside import connect
+from benchmarks.interference.aged.requests import connect
 from benchmarks.method.clusters import comparable_cluster
 from benchmarks.method.targets import CLOCK, start_zookeeper
 from odradek.dev.polling import wait_until

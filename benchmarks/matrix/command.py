@@ -25,6 +25,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
+from benchmarks.latency.end_to_end import LATENCY
 from benchmarks.matrix import cores
 from benchmarks.matrix.cells import FIXED, Cell, drawn, selected
 from benchmarks.matrix.clusters import (
@@ -45,13 +46,11 @@ from benchmarks.method.raw_comparison import compare
 from benchmarks.method.results import Row
 from benchmarks.method.rounds import Comparison, Outcome, log
 from benchmarks.method.warm_up import QUICK, Limits
-from benchmarks.throughput.small_requests import WORKLOADS
 from odradek.log.files.handles import raise_descriptor_limit
 from tests.support.paths import ROOT
 
 VARIANTS = {each.name: each for each in (ODRADEK, PURE, KAFKA)}
 QUICK_PLAN = Plan(seconds=0.1, rounds=1, jvm_s=0, jvm_each_s=0, spare_s=0)
-LATENCY = next(each for each in WORKLOADS if each.name == "modern end-to-end latency")
 MAX_DRAWN = 1000
 
 
@@ -63,7 +62,7 @@ class Result:
     rows: list[Row] = field(default_factory=list)
     latency: Outcome = field(default_factory=Outcome)
     extension: dict[str, bool] = field(default_factory=dict)
-    """Whether each Odradek target had the C extension loaded."""
+    """Whether each Odradek target had its compiled loops loaded."""
 
     def to_json(self) -> str:
         found = {name: summary(self.rows, name) for name in targets_in(self.rows) if name != KAFKA.name}
@@ -176,7 +175,7 @@ def _latency(targets: Sequence[Target], plan: Plan) -> Outcome:
     comparison = Comparison(plan.rounds, limits)
     brokers = {each.name: each.brokers for each in targets if each.name != PURE.name and each.is_running}
     with limited(STEP_LIMIT_S + 10 * plan.rounds * plan.seconds):
-        compare(comparison, replace(LATENCY, name="end-to-end latency", length=1), brokers, plan.seconds)
+        compare(comparison, LATENCY, brokers, plan.seconds)
     return comparison.outcome
 
 
@@ -212,7 +211,7 @@ def _run(cells: Sequence[Cell], variants: Sequence[Variant], plan: Plan, options
     result.write(options.output)
     print(*summary_lines(result.rows), sep="\n", file=out)
     for name, is_loaded in result.extension.items():
-        print(f"{name} ran {'with' if is_loaded else 'without'} the C extension", file=out)
+        print(f"{name} ran {'compiled' if is_loaded else 'uncompiled'}", file=out)
     log(f"{time.monotonic() - began:.0f} s; the results are in {options.output} and the .md file beside it")
     return result
 

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -51,16 +50,3 @@ def comparable_kraft(brokers: int, directory: Path) -> Cluster:
         broker.settings |= {"node.id": broker.settings.pop("broker.id"), "controller.quorum.voters": voters}
         broker.kafka_command = command
     return cluster
-
-
-@contextmanager
-def running_comparable(
-    kinds: Sequence[Kind], directory: Path, zookeeper: str, settings: Mapping[str, str] | None = None
-) -> Iterator[Cluster]:
-    """Such a cluster, started, and stopped at the end whatever happens."""
-    cluster = comparable_cluster(kinds, directory, zookeeper, settings)
-    try:
-        cluster.start()
-        yield cluster
-    finally:
-        cluster.stop()

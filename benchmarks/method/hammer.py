@@ -22,15 +22,11 @@ from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
-from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from tests.support.wire import batch
 
 WAIT_S = 30.0
 VERSION = 7
-"""Of both requests: the last of Produce that the sink knows, and of OffsetCommit without flexible fields."""
+"""The last version of OffsetCommit without flexible fields."""
 
-PRODUCE_ERROR_AT = -(2 + 8 + 8 + 8 + 4)
-"""Before base offset, append time, log start offset and throttle time."""
 
 COMMIT_ERROR_AT = -2
 """The last field."""
@@ -49,14 +45,6 @@ def frame_of(message: Request) -> bytes:
     header = RequestHeader(message.API_KEY, VERSION, 1, "hammer")
     parts = encode_request_parts(header, message)
     return b"".join(part for part in parts if isinstance(part, (bytes, memoryview)))
-
-
-def produce_frame(topic: str, size: int = 100, partition: int = 0) -> bytes:
-    """One record, acks=1."""
-    data = PartitionProduceData(index=partition, records=batch([bytes(size)]))
-    return frame_of(
-        ProduceRequest(acks=1, timeout_ms=30_000, topic_data=[TopicProduceData(name=topic, partition_data=[data])])
-    )
 
 
 def commit_frame(group: str, partition: TopicPartition, offset: int) -> bytes:

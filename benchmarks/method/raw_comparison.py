@@ -1,22 +1,16 @@
-"""Runs workloads of raw clients on a cluster of each target."""
+"""Runs a workload of raw clients on the brokers of each target."""
 
 from __future__ import annotations
 
 import argparse
-import ssl
-import tempfile
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass
-from pathlib import Path
 
-from benchmarks.method.clusters import comparable_cluster
 from benchmarks.method.raw_topic import Brokers
-from benchmarks.method.rounds import Comparison, Found, log
-from benchmarks.method.targets import BROKER_SETTINGS, HOST, start_zookeeper
+from benchmarks.method.rounds import Comparison, Found
+from benchmarks.method.targets import HOST
 from odradek.dev.children.child import free_ports
-from tests.reference.kafka import ReferenceUnavailableError
-from tests.support.certificates import Authority, of_listener, server_settings
 from tests.support.cluster import Cluster, Kind
 
 KINDS: tuple[Kind, ...] = ("odradek", "kafka")
@@ -33,9 +27,6 @@ class Workload:
     family: str
     """Workloads of one family run the same server code and share a JVM's minimum warm-up."""
     prepare: Callable[[Brokers], AbstractContextManager[Window]]
-    brokers: int = 1
-    length: float = 1.0
-    """Of its windows, as a multiple of the usual."""
 
 
 def kinds_of(text: str) -> list[Kind]:
@@ -51,54 +42,19 @@ def compare(comparison: Comparison, workload: Workload, targets: Mapping[str, Br
     stacks = {target: ExitStack() for target in targets}
 
     def once(window: Window) -> Callable[[], Found]:
-        return lambda: window(seconds * workload.length)
+        return lambda: window(seconds)
 
     for target, brokers in targets.items():
         try:
             works[target] = once(stacks[target].enter_context(workload.prepare(brokers)))
         except Exception as error:  # the other target is still measured
             comparison.fail(target, workload.name, error)
-    comparison.compare(workload.name, works, workload.family, workload.brokers)
+    comparison.compare(workload.name, works, workload.family)
     for target, stack in stacks.items():
         try:
             stack.close()
         except Exception as error:  # the figures so far are still reported
             comparison.fail(target, workload.name, error)
-
-
-def compare_all(comparison: Comparison, workloads: Sequence[Workload], kinds: Sequence[Kind], seconds: float) -> None:
-    """Workloads with the same number of brokers share their clusters."""
-    for count in dict.fromkeys(each.brokers for each in workloads):
-        with running_brokers(kinds, count) as targets:
-            for workload in workloads:
-                if workload.brokers == count:
-                    compare(comparison, workload, targets, seconds)
-
-
-@contextmanager
-def running_brokers(kinds: Sequence[Kind], count: int) -> Iterator[dict[str, Brokers]]:
-    """A cluster of each kind with plaintext and TLS listeners. Kafka is left out if it is not available."""
-    with ExitStack() as stack:
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="benchmark-")))
-        zookeeper = start_zookeeper(directory)
-        stack.callback(zookeeper.stop)
-        authority = Authority()
-        tls = ssl.create_default_context(cadata=authority.pem)
-        settings = {**BROKER_SETTINGS, **of_listener("ssl", server_settings(authority.issue(), authority, directory))}
-        targets: dict[str, Brokers] = {}
-        for kind in kinds:
-            try:
-                cluster = comparable_cluster([kind] * count, directory / kind, f"{zookeeper.connect}/{kind}", settings)
-            except ReferenceUnavailableError as error:
-                log(f"without Apache Kafka: {error}")
-                continue
-            log(f"starting {kind}, {count} broker{'s' if count > 1 else ''}")
-            ports = _add_tls_listeners(cluster)
-            stack.callback(cluster.kill)
-            cluster.start()
-            pids = [broker.process.pid for broker in cluster.brokers if broker.process is not None]
-            targets[kind] = Brokers(cluster.bootstrap, pids, [broker.data for broker in cluster.brokers], tls, ports)
-        yield targets
 
 
 def _add_tls_listeners(cluster: Cluster) -> dict[int, int]:

@@ -25,7 +25,7 @@ FLAGS = {
 CLIENT = "client CPU, %"
 """The unit of rows that describe the load generator, and so have no ratio."""
 
-TITLES = {"odradek": "Odradek", "pure": "Odradek without C", "cores": "Odradek on every core", "kafka": "Kafka"}
+TITLES = {"odradek": "Odradek", "pure": "Odradek uncompiled", "cores": "Odradek on every core", "kafka": "Kafka"}
 
 
 @dataclass(frozen=True)

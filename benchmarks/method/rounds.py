@@ -51,11 +51,6 @@ def percentile(ordered: Sequence[float], percent: float) -> float:
     return ordered[int(percent / 100 * (len(ordered) - 1))]
 
 
-def percentiles(ordered_ms: Sequence[float]) -> Found:
-    """Of latencies in their order: the median, the 99th percentile and the 99.9th."""
-    return {f"ms, p{percent:g}": percentile(ordered_ms, percent) for percent in (50, 99, 99.9)}
-
-
 @dataclass(frozen=True)
 class Spread:
     """Of the rounds."""

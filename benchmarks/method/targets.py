@@ -1,4 +1,4 @@
-"""What the data path benchmark runs against, each started and stopped as real processes."""
+"""Single brokers that benchmarks start and stop as real processes."""
 
 from __future__ import annotations
 
@@ -86,46 +86,6 @@ def resident_mb(pid: int) -> float:
         if line.startswith("VmRSS:"):
             return int(line.split()[1]) / 1024
     raise RuntimeError(f"process {pid} has no resident memory")
-
-
-class SinkTarget:
-    """The bare socket sink."""
-
-    name = "sink"
-    start_s = 0.0
-
-    def __init__(self) -> None:
-        self._process: subprocess.Popen[str] | None = None
-        self._port = 0
-
-    @property
-    def address(self) -> str:
-        return f"{HOST}:{self._port}"
-
-    @property
-    def pid(self) -> int:
-        assert self._process is not None
-        return self._process.pid
-
-    def start(self) -> None:
-        began = time.monotonic()
-        self._process = subprocess.Popen(
-            [sys.executable, "-m", "benchmarks.method.sink"], cwd=ROOT, stdout=subprocess.PIPE, text=True
-        )
-        assert self._process.stdout is not None
-        self._port = int(self._process.stdout.readline())
-        self.start_s = time.monotonic() - began
-
-    def create_topic(self, name: str, partitions: int = 1) -> None:
-        pass
-
-    def delete_topic(self, name: str) -> None:
-        pass
-
-    def stop(self) -> None:
-        if self._process is not None:
-            self._process.terminate()
-            self._process.wait(10)
 
 
 class BrokerTarget:

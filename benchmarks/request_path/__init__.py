@@ -46,7 +46,6 @@ from benchmarks.method.targets import BROKER_SETTINGS, CLOCK, HOST, start_zookee
 from benchmarks.request_path import bytecode_bound
 from benchmarks.request_path.replicated_loads import REPLICATED_TOPIC, replicated_loads
 from benchmarks.request_path.turn_loads import PARTITIONS, TURN_TOPIC, Steps, turn_loads
-from odradek.broker.assembly.inline_apis import inline_rule
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.requests.dispatcher import Dispatcher
@@ -128,21 +127,20 @@ class DrivenConnection:
         table = ConnectionTable(cast(Any, self._loop), "PLAINTEXT", uncounted, CLOCK, -1, -1)
         writer = self.writer = ResponseWriter(table, self._metrics, cast(Any, _ColdReads()), CLOCK, lambda: None)
         writer.thread_id = threading.get_ident()
+        dispatcher = Dispatcher(broker.context, handlers_for(broker.config, has_kafka4=broker.context.has_kafka4()))
         self._reader = RequestReader(
             table,
             writer,
             broker.socket_server.request_channel,
-            Dispatcher(
-                broker.context, handlers_for(broker.config, has_kafka4=broker.context.features.has_kafka4)
-            ).handle,
-            inline=inline or inline_rule(broker.context),
+            dispatcher.handle,
+            inline=inline or dispatcher.inline_rule(),
             memory_pool=None,
             clock=CLOCK,
             max_request_bytes=100 << 20,
         )
         table.on_readable, table.on_writable = self._reader.on_readable, writer.on_writable
         table.on_closed = writer.forget
-        writer.resume = self._reader.resume
+        writer.resume, writer.dispatch = self._reader.resume, self._reader.dispatch
         self._table = table
         self.broker = broker
         for directory in broker.replica_manager.disks.directories:

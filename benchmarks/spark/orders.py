@@ -15,7 +15,7 @@ from typing import Any
 import fastavro
 from google.protobuf import message_factory
 
-from odradek.log.records.varint import encode_varlong
+from odradek.log.records.core import Writer
 from odradek.network.protocol.codec.primitives import encode_unsigned_varint
 from odradek.schemas.framing import frame_head
 from odradek.schemas.protobuf.schema import compile_schema
@@ -25,7 +25,7 @@ KINDS = {"avro": AVRO, "protobuf": PROTOBUF, "json": JSON}
 VERSIONS = 10
 DISTINCT = 50_000
 """More than an Arrow batch holds."""
-FIRST_MS, DAY_MS = 1_767_225_600_000, 86_400_000  # from 2026-01-01
+FIRST_MS = 1_767_225_600_000  # 2026-01-01
 _SUFFIXES = {AVRO: "avsc", PROTOBUF: "proto", JSON: "json"}
 _STATES = ["NEW", "PAID", "SHIPPED", "CANCELLED"]
 _PROTO = """syntax = "proto3";
@@ -100,7 +100,10 @@ def _id_and_time(kind: str, n: int, at_ms: int) -> bytes:
     if kind == JSON:
         return b'{"id":%d,"at":%d' % (n, at_ms)
     if kind == AVRO:
-        return encode_varlong(n) + encode_varlong(at_ms)
+        writer = Writer()
+        writer.put_number(n)
+        writer.put_number(at_ms)
+        return writer.take()
     at = b"\x08" + encode_unsigned_varint(at_ms // 1000) + b"\x10" + encode_unsigned_varint(at_ms % 1000 * 10**6)
     return b"\x08" + encode_unsigned_varint(n) + b"\x12" + encode_unsigned_varint(len(at)) + at
 

@@ -1,15 +1,14 @@
-"""All benchmarks that compare, one after the other, and one page of what they say: `make bench`.
+"""The matrix and the start-up beside Apache Kafka, and one page of their results: `make bench`.
 
     python -m benchmarks.suite [--quick] [--parts NAMES] [--against FILE] [--directory build/bench] [--markdown FILE]
                                [--docs] [--stored FILE] [--again] [--discard-invalid]
 
-The default parts take about 20 minutes on two quiet cores; `--parts` selects parts, including the slow ones that are
-left out by default. `--quick` takes about two minutes and only shows that everything runs. Each part is a module of
-this package with `--json`, and `benchmarks.method.rounds` describes the method. Results are kept as `result-TIME.json`
-in the directory, the page is `index.html` there: first what falls short of Kafka, then what has changed since the last
-stored run (or that of `--against`), then each part. The tables are also written as Markdown to `results.md` (or
-`--markdown`). `--docs` puts a summary into docs/performance/README.md, unless a figure is invalid because the machine
-was busy. `--stored FILE --again` repeats the invalid or failed parts and cells.
+Both parts take about 15 minutes on two quiet cores, and `--parts` selects one. `--quick` only shows that everything
+runs. Each part is a module with `--json`, and `benchmarks.method.rounds` describes the method. Results are kept as
+`result-TIME.json` in the directory, and the page is `index.html` there: first what falls short of Kafka, then what has
+changed since the last stored run (or that of `--against`), then each part. The tables are also written as Markdown to
+`results.md` (or `--markdown`). `--docs` puts a summary into docs/performance/README.md, unless a figure is invalid
+because the machine was busy. `--stored FILE --again` repeats the invalid or failed parts and cells.
 
 Runs are compared by their ratios to Kafka in the same run, because machines and their other work differ between runs.
 A part that fails, or is not done in time, is named on the page, and so is a workload of one; the rest goes on, and the
@@ -30,13 +29,12 @@ from pathlib import Path
 
 from benchmarks.matrix.cells import FIXED
 from benchmarks.method.charts import replace_section
-from benchmarks.method.machine_load import LoadMeter
 from benchmarks.method.results import Results, Row, invalid_parts
 from benchmarks.method.rounds import log, told
 from benchmarks.suite.bounded import run_bounded
 from benchmarks.suite.markdown import for_users, markdown
 from benchmarks.suite.page import page
-from benchmarks.suite.parts import MATRIX, PARTS, Part
+from benchmarks.suite.parts import MATRIX, PARTS, TARGETS, Part
 from tests.support.paths import ROOT
 
 DIRECTORY = ROOT / "build" / "bench"
@@ -63,20 +61,14 @@ class Output:
 
 def run_part(part: Part, quick: bool) -> tuple[list[Row], dict[str, str]]:
     """Its rows, and what of it failed. Raises RuntimeError with the end of what it said if all of it did."""
-    arguments = (part.quick or ()) if quick else part.arguments
-    with (meter := LoadMeter()).watching():
-        printed = run_bounded(part.module, ["--json", *arguments], part.limit_s, lambda line: log(f"    {line}"))
+    arguments = part.quick if quick else part.arguments
+    printed = run_bounded(part.module, ["--json", *arguments], part.limit_s, lambda line: log(f"    {line}"))
     lines = printed.strip().splitlines()
     if not lines:
         raise RuntimeError("it printed nothing")
     found = json.loads(lines[-1])
     failures = found.pop("failures", {})
-    return [checked(row, meter.is_busy) for row in part.read(found)], failures
-
-
-def checked(row: Row, was_busy: bool) -> Row:
-    """A row whose part has no busy check of its own gets that of the part's whole run."""
-    return replace(row, flags={target: ["invalid"] for target in row.values}) if was_busy and not row.flags else row
+    return list(part.read(found)), failures
 
 
 def publish(results: Results, directory: Path, discard_invalid: bool = False) -> bool:
@@ -112,7 +104,8 @@ def _repeat_cells(results: Results) -> None:
     # Latency is measured on single brokers whose fetch path is warm.
     cells += [next(cell.name for cell in FIXED if cell.kind == "tail")] if has_latency else []
     extra = ("--only", ",".join(cells), *(["--latency"] if has_latency else []))
-    found, failed = run_part(replace(MATRIX, arguments=extra, quick=(*(MATRIX.quick or ()), *extra)), results.quick)
+    part = replace(MATRIX, arguments=(*TARGETS, *extra), quick=(*MATRIX.quick, *extra))
+    found, failed = run_part(part, results.quick)
     merged = {(row.name, row.unit): row for row in rows}
     merged |= {(row.name, row.unit): row for row in found if row.name in spoiled or "start" in spoiled}
     results.parts[MATRIX.name] = list(merged.values())
@@ -154,8 +147,8 @@ def last_stored(directory: Path, results: Results) -> Results | None:
 def main() -> None:
     """Run it from the command line."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--quick", action="store_true", help="about two minutes, to see that everything runs")
-    listed = ", ".join(f"'{part.name}'{'' if part.default else ' (not by default)'}" for part in PARTS)
+    parser.add_argument("--quick", action="store_true", help="about a minute, to see that everything runs")
+    listed = ", ".join(part.name for part in PARTS)
     parser.add_argument("--parts", help=f"comma-separated, of: {listed}")
     parser.add_argument("--against", type=Path, help="a stored result to compare with (the last one)")
     parser.add_argument("--directory", type=Path, default=DIRECTORY, help="where results and page go")
@@ -168,8 +161,7 @@ def main() -> None:
     if options.again and (options.parts or not options.stored):
         parser.error("--again needs --stored, and takes the place of --parts")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that the running part is ended
-    # A number in a name has a comma of its own.
-    names = options.parts or ("" if options.stored else ",".join(part.name for part in PARTS if part.default))
+    names = options.parts or ("" if options.stored else ",".join(part.name for part in PARTS))
     wanted = [part for part in PARTS if part.name in names]
     if names and not wanted:
         parser.error(f"no such part: {names}")
@@ -183,7 +175,7 @@ def main() -> None:
         if MATRIX in wanted and results.parts.get(MATRIX.name):
             wanted.remove(MATRIX)
             _repeat_cells(results)
-    run([part for part in wanted if not results.quick or part.quick is not None], results, output)
+    run(wanted, results, output)
     print(output.write(results))
     refused = options.docs and not publish(results, options.directory, options.discard_invalid)
     if results.failures:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from benchmarks.matrix import report
 from benchmarks.method.charts import figure
@@ -10,8 +10,6 @@ from benchmarks.method.results import CLIENT, TITLES, Results, Row, legend
 from benchmarks.method.rounds import flagged
 from benchmarks.suite.parts import MATRIX
 
-_FOR_USERS = ("start-up",)
-"""The parts that the performance page shows, after the summary of the matrix."""
 _Layout = Callable[[Sequence[Row]], Iterator[str]]
 
 
@@ -23,13 +21,12 @@ def _measured_with(results: Results) -> str:
 
 def markdown(results: Results) -> str:
     """The machine and a table for each part, without a heading of its own."""
-    return _sections(results, results.parts, report.tables)
+    return _sections(results, report.tables)
 
 
 def for_users(results: Results) -> str:
-    """The summary of the matrix, and the few parts that help to choose a broker."""
-    parts = {name: rows for name, rows in results.parts.items() if name in (MATRIX.name, *_FOR_USERS)}
-    return _sections(results, parts, report.summary_table)
+    """The same with only the summary of the matrix."""
+    return _sections(results, report.summary_table)
 
 
 def _cells(rows: Sequence[Row]) -> list[Row]:
@@ -38,9 +35,9 @@ def _cells(rows: Sequence[Row]) -> list[Row]:
     return [row for row in rows if row.name in names]
 
 
-def _sections(results: Results, parts: Mapping[str, Sequence[Row]], of_cells: _Layout) -> str:
+def _sections(results: Results, of_cells: _Layout) -> str:
     tables = []
-    for name, each in parts.items():
+    for name, each in results.parts.items():
         # The documents have sections named like some parts, to which they link.
         tables += ["", f"### Results: {name}", "", *(_matrix(each, of_cells) if name == MATRIX.name else table(each))]
     shown = "\n".join(tables)
@@ -65,8 +62,8 @@ def _matrix(rows: Sequence[Row], of_cells: _Layout) -> Iterator[str]:
 
 
 def table(rows: Sequence[Row]) -> Iterator[str]:
-    """Its lines: a column for each target except the sink, and the ratio if Kafka was measured."""
-    targets = list(dict.fromkeys(name for row in rows for name in row.values if name != "sink"))
+    """Its lines: a column for each target, and the ratio if Kafka was measured."""
+    targets = list(dict.fromkeys(name for row in rows for name in row.values))
     has_ratio = any(row.of_kafka is not None for row in rows)
     figures = [*(TITLES.get(name, name) for name in targets), *(["Ratio"] if has_ratio else [])]
     yield f"| {' | '.join(['Workload', 'Unit', *figures, 'Better'])} |"

@@ -8,7 +8,6 @@ from html import escape
 from benchmarks.matrix.report import summary_lines
 from benchmarks.method.charts import bar_chart, figure, ratio_chart
 from benchmarks.method.results import CHANGED, FLAGS, Results, Row, changes, shortcomings
-from benchmarks.suite import linkedin
 from benchmarks.suite.parts import MATRIX
 
 _STYLE = (
@@ -39,7 +38,7 @@ def page(results: Results, before: Results | None) -> str:
         chart = ratio_chart({text: ratio for text, ratio in compared.items() if ratio is not None})
         took = f" <small>{results.seconds[name]} s</small>" if name in results.seconds else ""
         summary = "".join(f"<p>{escape(line)}</p>" for line in summary_lines(rows)) if name == MATRIX.name else ""
-        parts.append(f"<h2>{escape(name)}{took}</h2>{summary}{chart}{_linkedin(rows)}{_rates(rows)}{_table(rows)}")
+        parts.append(f"<h2>{escape(name)}{took}</h2>{summary}{chart}{_rates(rows)}{_table(rows)}")
     return "\n".join(parts) + "\n"
 
 
@@ -68,16 +67,6 @@ def _changed(results: Results, before: Results | None) -> str:
     )
     since = f"<p>Of {escape(before.time)}, by more than {CHANGED:.0%}; as ratios to Kafka where it was measured."
     return f"{since}</p><ul>{items}</ul>" if items else f"{since} Nothing.</p>"
-
-
-def _linkedin(rows: Iterable[Row]) -> str:
-    """Its table of 2014, where these rows are those of it."""
-    lines = linkedin.in_its_shape(rows, {})
-    if not lines:
-        return ""
-    head, *rest = lines
-    cells = ["<th>".join(["", *map(escape, head)]), *("<td>".join(["", *map(escape, line)]) for line in rest)]
-    return f"<p>Beside what LinkedIn measured with a machine for each.<table><tr>{'<tr>'.join(cells)}</table>"
 
 
 def _rates(rows: Iterable[Row]) -> str:

@@ -1,25 +1,28 @@
-"""`odradek produce` and `odradek consume` beside kcat, on a million lines of 100 bytes.
+"""`odradek produce` and `odradek consume` beside kcat, on 100 MB of lines: plain, with keys, as JSON, and large.
 
     python -m benchmarks.throughput.command_line [--quick] [--json] [--rounds N] [--only TEXT]
 
-Each figure is of the whole process, its start included, against one Odradek broker and one partition. Both producers
-are idempotent and read the same file. Both consumers write to a file, which must equal the input. kcat's queues are
-large enough for it never to pause. The memory is the process's peak resident size, sampled every 5 ms.
+Each figure is of the whole process, its start included, against one Odradek broker. A line has 100 bytes, or 10,000 if
+it is large. Lines with keys go to six partitions, and the others to one. Both producers are idempotent and read the
+same file. kcat has no JSON input, so it sends as plain lines what Odradek checks as JSON values. Both consumers write
+to a file, which must hold the input's lines. kcat's queues are large enough for it never to pause.
+The memory is the process's peak resident size, sampled every 5 ms.
 """
 
 from __future__ import annotations
 
 import contextlib
-import filecmp
+import json
 import os
 import re
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from benchmarks.method.rounds import Found, Workloads, limits_of, parser_of, report, run_rounds
 from benchmarks.method.targets import CLOCK, ROOT, OdradekTarget, start_zookeeper
@@ -28,7 +31,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 
 LINES = 1_000_000
-STORED = "stored"
+TOOLS = ("odradek", "kcat")
 _SETTINGS = {"log.segment.delete.delay.ms": "0", "file.delete.delay.ms": "0"}
 _KCAT_PRODUCER = ("enable.idempotence=true", "linger.ms=20", f"queue.buffering.max.messages={LINES}")
 _KCAT_CONSUMER = (f"queued.min.messages={2 * LINES}", "queued.max.messages.kbytes=1000000", "fetch.wait.max.ms=5")
@@ -42,26 +45,51 @@ def odradek(*arguments: str) -> list[str]:
     return [sys.executable, "-m", "odradek", *arguments]
 
 
-PRODUCERS: dict[str, Callable[[str, str], list[str]]] = {
-    "odradek": lambda topic, file: odradek("produce", topic, "--file", file),
-    "kcat": lambda topic, file: kcat(_KCAT_PRODUCER, "-P", "-t", topic, "-l", file),
+class Kind(NamedTuple):
+    """An input, whose line takes its number, and the options of each tool for it."""
+
+    line: bytes
+    produce: dict[str, list[str]]
+    consume: dict[str, list[str]]
+    partitions: int = 1
+    lines: int = LINES
+
+
+KINDS = {
+    "lines": Kind(b"%0100d\n", {}, {}),
+    "keys": Kind(
+        b"%010d:" + b"v" * 89 + b"\n",
+        {"odradek": ["--key-separator", ":"], "kcat": ["-K", ":", "-X", "partitioner=murmur2_random"]},
+        {"odradek": ["--print-key", "--key-separator", ":"], "kcat": ["-K", ":"]},
+        partitions=6,
+    ),
+    "JSON": Kind(
+        b'{"id": "%010d", "customer": "alice", "amount": 12.5, "items": [1, 2, 3], "note": "gift wrap"}\n',
+        {"odradek": ["--input", "json-values"]},
+        {"odradek": ["--json"], "kcat": ["-J"]},
+    ),
+    "large lines": Kind(b"%010000d\n", {}, {}, lines=LINES // 100),
 }
-CONSUMERS = {"odradek": odradek("consume", STORED, "-e"), "kcat": kcat(_KCAT_CONSUMER, "-C", "-t", STORED, "-e", "-q")}
 
 
 class Bench:
-    """The input file, and a topic that holds it."""
+    """The input file of one kind, and a topic that holds it."""
 
-    def __init__(self, broker: OdradekTarget, directory: Path, lines: int) -> None:
+    def __init__(self, broker: OdradekTarget, directory: Path, name: str, divisor: int) -> None:
         self._broker = broker
-        self._lines = lines
-        self._input, self._output = directory / "input", directory / "output"
+        self._name, self._kind = name, KINDS[name]
+        self._lines = self._kind.lines // divisor
+        self._topic = name.replace(" ", "-")
+        self._input, self._output = directory / self._topic, directory / "output"
         with self._input.open("wb") as file:
-            file.writelines(b"%0100d\n" % number for number in range(lines))
-        self._store("odradek", STORED)
+            file.writelines(self._kind.line % number for number in range(self._lines))
+        self._store("odradek", self._topic)
 
     def workloads(self, tool: str, number: int) -> Workloads:
-        return {"produce": partial(self._produce, tool, f"lines-{number}"), "consume": partial(self._consume, tool)}
+        return {
+            f"produce {self._name}": partial(self._produce, tool, f"{self._topic}-{number}"),
+            f"consume {self._name}": partial(self._consume, tool),
+        }
 
     def _produce(self, tool: str, topic: str) -> Found:
         found = self._store(tool, topic)
@@ -69,17 +97,28 @@ class Bench:
         return found
 
     def _store(self, tool: str, topic: str) -> Found:
-        self._broker.create_topic(topic)
-        found = self._run(PRODUCERS[tool](topic, str(self._input)))
+        self._broker.create_topic(topic, self._kind.partitions)
+        command = {
+            "odradek": odradek("produce", topic, "--file", str(self._input)),
+            "kcat": kcat(_KCAT_PRODUCER, "-P", "-t", topic, "-l", str(self._input)),
+        }[tool]
+        found = self._run(command + self._kind.produce.get(tool, []))
         with ClusterClient(self._broker.address, "benchmark", CLOCK) as client:
-            (end,) = end_offsets(client, [TopicPartition(topic, 0)]).values()
-        if end != self._lines:
-            raise RuntimeError(f"{tool} stored {end} of {self._lines} lines")
+            ends = end_offsets(client, [TopicPartition(topic, each) for each in range(self._kind.partitions)])
+        if sum(ends.values()) != self._lines:
+            raise RuntimeError(f"{tool} stored {sum(ends.values())} of {self._lines} lines")
         return found
 
     def _consume(self, tool: str) -> Found:
-        found = self._run(CONSUMERS[tool])
-        if not filecmp.cmp(self._input, self._output, shallow=False):
+        command = {
+            "odradek": odradek("consume", self._topic, "-e"),
+            "kcat": kcat(_KCAT_CONSUMER, "-C", "-t", self._topic, "-e", "-q"),
+        }[tool]
+        found = self._run(command + self._kind.consume.get(tool, []))
+        lines = self._output.read_bytes().splitlines()
+        if self._name == "JSON":
+            lines = [json.loads(each)["payload" if tool == "kcat" else "value"].encode() for each in lines]
+        if (lines if self._kind.partitions == 1 else sorted(lines)) != self._input.read_bytes().splitlines():
             raise RuntimeError(f"the output of {tool} differs from the input")
         return found
 
@@ -100,6 +139,10 @@ class Bench:
         return {"lines/s": self._lines / seconds, "MB of memory": peak_kb / 1024}
 
 
+def _workloads(benches: Sequence[Bench], tool: str, number: int) -> Workloads:
+    return {name: run for each in benches for name, run in each.workloads(tool, number).items()}
+
+
 def main() -> None:
     options = parser_of(__doc__).parse_args()
     with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as stack:
@@ -109,8 +152,8 @@ def main() -> None:
         broker = OdradekTarget(directory, zookeeper.connect, _SETTINGS)
         stack.callback(broker.stop)
         broker.start()
-        bench = Bench(broker, directory, LINES // 10 if options.quick else LINES)
-        tools = {tool: partial(bench.workloads, tool) for tool in PRODUCERS}
+        benches = [Bench(broker, directory, kind, 10 if options.quick else 1) for kind in KINDS]
+        tools = {tool: partial(_workloads, benches, tool) for tool in TOOLS}
         outcome = run_rounds(tools, options.rounds or (1 if options.quick else 7), options.only, limits_of(options))
     report(outcome, options.json)
 

@@ -20,10 +20,10 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from benchmarks.failures.failover import wait
 from benchmarks.failures.lost_machine.faults import FAULTS, MEASURED, Fault
 from benchmarks.failures.lost_machine.loads import NAMES, Cost, Load
 from benchmarks.failures.lost_machine.machines import LIMIT_S, MACHINES, Machines
+from benchmarks.failures.waiting import wait
 from tests.campaign import isolation
 from tests.campaign.network import Network
 from tests.reference import kafka

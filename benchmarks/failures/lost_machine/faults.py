@@ -12,9 +12,9 @@ from contextlib import ExitStack
 from functools import partial
 from typing import NamedTuple
 
-from benchmarks.failures.failover import wait
 from benchmarks.failures.lost_machine.loads import SETTINGS
 from benchmarks.failures.lost_machine.machines import LIMIT_S, MACHINES, ZOOKEEPER_PORT, Machines
+from benchmarks.failures.waiting import wait
 from odradek.client.admin.topics import create_topic
 from odradek.dev.children.child import ManagedProcess
 

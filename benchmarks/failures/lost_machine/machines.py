@@ -10,7 +10,7 @@ from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 
-from benchmarks.failures.failover import wait
+from benchmarks.failures.waiting import wait
 from benchmarks.latency.ordinary.sides import variant_named
 from benchmarks.method.clusters import comparable_cluster
 from odradek.dev.children.child import ManagedProcess

@@ -14,8 +14,8 @@ from typing import Final, NamedTuple
 
 from confluent_kafka import Producer
 
-from benchmarks.failures.failover import wait
 from benchmarks.failures.lost_machine.faults import delay_syncs
+from benchmarks.failures.waiting import wait
 from odradek.client.admin.topics import create_topic
 from odradek.dev.zookeeper.apache import ZooKeeperServer
 from odradek.network.client.cluster_metadata import PartitionMetadata

@@ -3,7 +3,7 @@
     python -m benchmarks.interference.aged [PART...] [--scale 0.1] [--targets odradek,pure,kafka] [--generate]
 
 Prints processor seconds, and what a producer of another topic notices meanwhile. Kafka is 3.9.1, and 4.4.0 for groups;
-`pure` is Odradek without its C module. The histories are kept in ODRADEK_CACHE; `--generate` only prepares them.
+`pure` is Odradek with its loops uncompiled. The histories are kept in ODRADEK_CACHE; `--generate` only prepares them.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ from pathlib import Path
 
 from benchmarks.interference.aged import histories
 from benchmarks.interference.aged.measure import TOPIC, WAIT_MS, is_writable, until
+from benchmarks.interference.aged.requests import Figures
 from benchmarks.interference.aged.rows import PARTS
-from benchmarks.interference.beside import Figures
 from benchmarks.method import targets
 from benchmarks.method.targets import ROOT, BrokerTarget, KafkaTarget, OdradekTarget, start_zookeeper
 from odradek.dev.children.child import free_ports

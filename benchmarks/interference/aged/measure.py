@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from multiprocessing.connection import Connection as Pipe
 from pathlib import Path
 
-from benchmarks.interference.beside import Figures, batch, check, connect, produce_request
+from benchmarks.interference.aged.requests import Figures, batch, check, connect, produce_request
 from benchmarks.method.targets import CLOCK, TICKS, Target, children, cpu_seconds
 from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.produce import PartitionProduceData

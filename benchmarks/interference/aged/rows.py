@@ -15,7 +15,7 @@ from functools import partial
 from benchmarks.interference.aged.deployment import Deployment
 from benchmarks.interference.aged.histories import PARTITIONS, probe
 from benchmarks.interference.aged.measure import alone, at_rest, beside, is_writable, until, used, write_each
-from benchmarks.interference.beside import Figures, connect
+from benchmarks.interference.aged.requests import Figures, connect
 from benchmarks.method.targets import BrokerTarget, resident_mb
 from odradek.controller.topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from odradek.log.files.names import CLEAN_SHUTDOWN_FILE

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 import subprocess
+import sys
+import sysconfig
 import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
@@ -15,8 +17,6 @@ from benchmarks.method.clusters import comparable_cluster, comparable_kraft
 from benchmarks.method.raw_topic import Brokers
 from benchmarks.method.rounds import log
 from benchmarks.method.targets import CLOCK, HOST, ROOT, start_zookeeper
-from benchmarks.throughput.security import MECHANISM, PASSWORD, USER
-from hatch_build import compile_walk
 from odradek.client.admin.users import new_password
 from odradek.dev.children.child import free_ports
 from odradek.dev.polling import wait_until
@@ -29,6 +29,8 @@ from tests.support.configs import BROKER
 from tests.support.releases import run_from, source_of
 from tests.support.sasl import jaas
 
+MECHANISM = "SCRAM-SHA-256"
+USER, PASSWORD = "bench", "bench-secret"
 PARTITIONS = 24
 _SETTINGS = {
     **SETTINGS,
@@ -45,7 +47,7 @@ KAFKA_4 = Variant("kafka-4", "kafka", settings={"add.partitions.to.txn.retry.bac
 
 
 def variant_named(name: str, directory: Path) -> Variant:
-    """A commit is extracted below `directory`, and its C module is compiled. Raises ValueError."""
+    """A commit is extracted below `directory`, and its loops are compiled. Raises ValueError."""
     if known := {each.name: each for each in (KAFKA, ODRADEK, _TWO_DISKS, _MEMORY_POOL, _NO_HOLDS)}.get(name):
         return known
     if depth := re.fullmatch(r"depth-(\d+)", name):
@@ -56,9 +58,12 @@ def variant_named(name: str, directory: Path) -> Variant:
             f"the side {name!r} is not kafka, odradek, two-disks, memory-pool, no-holds, depth-N or a commit"
         )
     tree = source_of(name, Path(tempfile.mkdtemp(dir=directory)))
-    for source in tree.glob("log/records/**/*walk.c"):  # its name and folder differ between commits
-        if failure := compile_walk(source, source.with_suffix(".abi3.so")):
-            raise ValueError(f"the C module of {name} does not compile: {failure}")
+    builds = [[sys.executable, "hatch_build.py"]] if (tree / "odradek/platform/compiled.py").exists() else []
+    for source in tree.glob("log/records/**/*walk.c"):  # of commits before Cython, in differing folders
+        options = ["-O2", "-shared", "-fPIC", f"-I{sysconfig.get_path('include')}"]
+        builds.append(["cc", *options, str(source), "-o", str(source.with_suffix(".abi3.so"))])
+    if any(subprocess.run(each, cwd=tree, check=False).returncode for each in builds):
+        raise ValueError(f"the loops of {name} do not compile")
     return Variant(name, tree=tree)
 
 
@@ -99,7 +104,7 @@ class Side(Target):
         cluster.start()
         pids = [each.process.pid for each in cluster.brokers if each.process is not None]
         self.brokers = Brokers(cluster.bootstrap, pids, [each.data for each in cluster.brokers])
-        lack = "" if self.is_jvm or self.has_extension() else " without the C module"
+        lack = "" if self.is_jvm or self.has_extension() else " uncompiled"
         log(f"{self.name} started{lack}, pid {' '.join(map(str, pids))}")
 
     @contextmanager

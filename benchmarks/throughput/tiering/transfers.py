@@ -7,12 +7,13 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
+from confluent_kafka import Consumer, TopicPartition
+
 from benchmarks.method.closed_loop import reread, write
 from benchmarks.method.raw_clients import MODERN, Fetcher, records_in
 from benchmarks.method.raw_topic import RawTopic, raw_topic
 from benchmarks.method.rounds import Found
 from benchmarks.method.targets import resident_mb
-from benchmarks.throughput import replicas
 from benchmarks.throughput.tiering.setup import (
     EARLIEST_LOCAL,
     LATEST_TIERED,
@@ -33,6 +34,8 @@ PRODUCED = {"1 MB batches": (100, 10_000, 64 << 20), "one record of 100 B": (1, 
 """Records in a batch, their size, and a segment size with which a window has several uploads."""
 CONSUMED = {"1 MB batches": (100, 10_000), "1 KB batches": (1, 1_000)}
 DOWNLOAD_THREADS = (1, 8)
+FIRST_S, QUIET_S, WAIT_S = 30.0, 5.0, 120.0
+"""How long librdkafka may take for the first record, between two records, and for all."""
 
 Range = tuple[str, int, int]
 
@@ -135,8 +138,28 @@ def _read_raw(deployment: Deployment, fetcher: Fetcher, batch: bytes, end: int, 
 
 def _read(deployment: Deployment, topic: RawTopic, batch: bytes, end: int) -> Found:
     used = deployment.brokers.cpu_seconds()
-    began, ended = replicas.read(deployment.brokers.bootstrap, topic.name, [0], end)
-    return _rates(end // records_in(batch) * len(batch), ended - began, deployment.brokers.cpu_seconds() - used)
+    seconds = _time_librdkafka(deployment.brokers.bootstrap, topic.name, end)
+    return _rates(end // records_in(batch) * len(batch), seconds, deployment.brokers.cpu_seconds() - used)
+
+
+def _time_librdkafka(bootstrap: str, topic: str, count: int) -> float:
+    """The seconds from the first record to the last. Raises RuntimeError when fewer than `count` records come."""
+    settings = {"group.id": "tiering", "enable.auto.commit": False, "queued.min.messages": 1_000_000}
+    reader = Consumer({"bootstrap.servers": bootstrap, "fetch.queue.backoff.ms": 1, **settings})
+    try:
+        reader.assign([TopicPartition(topic, 0, 0)])
+        got = len(reader.consume(1, FIRST_S))
+        began = heard = time.monotonic()
+        while got < count:
+            new = len(reader.consume(10_000, 0.1))
+            now = time.monotonic()
+            heard = now if new else heard
+            got += new
+            if now - heard > QUIET_S or now - began > WAIT_S:
+                raise RuntimeError(f"only {got} of {count} records came")
+        return time.monotonic() - began
+    finally:
+        reader.close()
 
 
 def _rates(size: int, seconds: float, cpu_s: float) -> Found:

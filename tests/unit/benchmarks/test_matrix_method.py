@@ -138,7 +138,6 @@ def stored(tmp_path, monkeypatch):
     document, path = tmp_path / "performance.md", tmp_path / "stored.json"
     monkeypatch.setattr(suite, "DOCUMENT", document)
     parts = {"matrix": [*VALID, *INVALID], "start-up": [Row("start to serving", "s", {"odradek": 0.5, "kafka": 3.0})]}
-    parts["one request"] = [Row("fetch", "bytecodes", {"odradek": 900})]
     path.write_text(Results("2026-01-01", False, Machine(2, "Linux", "3.11", 0.0), parts, {}).to_json())
 
     def run(*arguments):
@@ -155,7 +154,7 @@ def test_an_invalid_cell_is_measured_again_alone_and_the_page_gets_the_summary(s
         stored()
 
     def run_part(part, quick):
-        assert part.arguments == ("--only", FIXED[3].name)
+        assert part.arguments == ("--targets", "odradek,kafka", "--only", FIXED[3].name)
         return rows(FIXED[3].name, odradek=[50], kafka=[100]), {}
 
     monkeypatch.setattr(suite, "run_part", run_part)
@@ -174,12 +173,6 @@ def test_the_summary_counts_a_loss_to_a_compiling_kafka_but_no_win():
 
     assert table(*rows(FIXED[3].name, odradek=[900], kafka=[100])) == table()
     assert "worst workload | 0.10" in table(*rows(FIXED[3].name, odradek=[10], kafka=[100]))
-
-
-def test_the_cost_of_one_request_stays_out_of_the_manual(stored, tmp_path):
-    document = stored("--discard-invalid")
-    assert "bytecodes" not in document
-    assert "| fetch | bytecodes | 900 | lower |" in (tmp_path / "results.md").read_text()
 
 
 def test_discarded_cells_are_named(stored):

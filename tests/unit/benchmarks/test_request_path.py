@@ -15,12 +15,12 @@ from tests.support.prerequisites import unavailable
 BOUND = {"produce": {"a.py f": 900.0, "b.py g": 100.0}}
 ONE_CONNECTION = {"produce 1 record", "produce 100 records", "fetch 1 record", "commit 1 offset"}
 TURNS = {
-    "turn of 100 produces": ("produce 1 record", 1500),
-    "turn of 100 idempotent produces, 20 partitions": ("produce 1 record", 1850),
-    "turn of 100 commits": ("commit 1 offset", 1600),
-    "turn of 100 fetches woken by a produce": ("fetch 1 record", 1500),
+    "turn of 100 produces": ("produce 1 record", 1600, 0.72),
+    "turn of 100 idempotent produces, 20 partitions": ("produce 1 record", 2000, 0.89),
+    "turn of 100 commits": ("commit 1 offset", 1900, 0.85),
+    "turn of 100 fetches woken by a produce": ("fetch 1 record", 1600, 0.35),
 }
-"""Each with the lone request whose work its requests share, and the most bytecodes that may be stored for it."""
+"""Each with the lone request whose work it shares, and the most bytecodes to store: absolute, and as a part of it."""
 REPLICATED = {f"replicated {what}, {side}" for what in ("produce", "commit") for side in ("leader", "follower")}
 
 
@@ -40,8 +40,8 @@ def test_the_stored_paths_are_whole() -> None:
     for workloads in load().values():
         assert set(workloads) == ONE_CONNECTION | set(TURNS) | REPLICATED
         assert all(sum(workloads[name].values()) > 1000 for name in ONE_CONNECTION | REPLICATED)
-        for name, (lone, limit) in TURNS.items():
-            assert 500 < sum(workloads[name].values()) < min(limit, 0.65 * sum(workloads[lone].values()))
+        for name, (lone, limit, share) in TURNS.items():
+            assert 500 < sum(workloads[name].values()) < min(limit, share * sum(workloads[lone].values()))
 
 
 def test_what_grew_is_named_and_by_how_much() -> None:

@@ -1,16 +1,13 @@
-"""How benchmarks go on: rounds in turns, modules that are ended in time, and the client that costs nothing."""
+"""How benchmarks go on: rounds in turns, and modules that are ended in time."""
 
 from __future__ import annotations
 
-import itertools
 import json
 from pathlib import Path
 
 import pytest
 
-from benchmarks.method.hammer import PRODUCE_ERROR_AT, exchange, produce_frame
-from benchmarks.method.rounds import Found, Workloads, percentile, report, run_rounds
-from benchmarks.method.targets import SinkTarget
+from benchmarks.method.rounds import Found, Workloads, report, run_rounds
 from benchmarks.method.warm_up import QUICK
 from benchmarks.suite.bounded import left_behind, run_bounded
 from tests.support.platforms import linux_only
@@ -81,20 +78,3 @@ def test_a_module_that_fails_is_quoted(directory: Path) -> None:
     (directory / "benched.py").write_text("raise SystemExit('no broker')")
     with pytest.raises(RuntimeError, match="no broker"):
         run_bounded("benched", [], 30, lambda line: None)
-
-
-@linux_only("the benchmarks need /proc and epoll")
-def test_the_client_that_costs_nothing_gets_answers_and_sees_errors() -> None:
-    sink = SinkTarget()
-    sink.start()
-    try:
-        done = exchange(sink.address, [produce_frame("t")] * 5, PRODUCE_ERROR_AT, 100, itertools.count().__next__)
-        assert done.count > 90  # the clock advances by one for each response
-        assert len(done.latencies_ms) == done.count
-        assert 0 < percentile(done.latencies_ms, 50) <= percentile(done.latencies_ms, 99.9)
-        assert exchange(sink.address, [produce_frame("t")] * 5, PRODUCE_ERROR_AT, 0).count == 5
-        with pytest.raises(RuntimeError, match="an answer with error"):
-            # Where the topic's name is: that is no 0.
-            exchange(sink.address, [produce_frame("tt")], PRODUCE_ERROR_AT - 4 - 4 - 2, 0)
-    finally:
-        sink.stop()

@@ -13,17 +13,13 @@ from pathlib import Path
 import pytest
 
 from benchmarks import suite
-from benchmarks.components import group_load
-from benchmarks.interference import beside
 from benchmarks.matrix.report import CPU, MEMORY
 from benchmarks.method import clusters, targets
 from benchmarks.method.charts import bar_chart, ratio_chart, replace_section
 from benchmarks.method.results import CLIENT, Machine, Results, Row, changes, shortcomings
-from benchmarks.suite import linkedin
 from benchmarks.suite import parts as suite_parts
 from benchmarks.suite.markdown import for_users, markdown
 from benchmarks.suite.page import page
-from benchmarks.throughput import replicas, scaling
 from odradek.broker.config.honoured import warnings
 from tests.support.platforms import linux_only
 
@@ -74,7 +70,7 @@ def test_a_run_is_what_was_stored(tmp_path: Path) -> None:
 
 def test_a_stored_run_is_shown_and_parts_of_it_are_run_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     run = results(FAST)
-    run.failures.update({"one request": "no broker", "part: kafka: x": "too slow", "one request: kafka: x": "no"})
+    run.failures.update({"start-up": "no broker", "part: kafka: x": "too slow", "start-up: kafka: x": "no"})
     stored = tmp_path / "stored.json"
     stored.write_text(run.to_json())
     command = ["suite", "--stored", str(stored), "--directory", str(tmp_path)]
@@ -83,32 +79,32 @@ def test_a_stored_run_is_shown_and_parts_of_it_are_run_again(tmp_path: Path, mon
         suite.main()
     assert "Failed: no broker" in (tmp_path / "index.html").read_text()
     monkeypatch.setattr(suite, "run_part", lambda part, quick: ([OWN], {}))
-    monkeypatch.setattr(sys, "argv", [*command, "--parts", "one request"])
+    monkeypatch.setattr(sys, "argv", [*command, "--parts", "start-up"])
     with pytest.raises(SystemExit):
         suite.main()
     again = Results.of_json((tmp_path / f"result-{run.time}.json").read_text())
-    assert again.parts == {"part": [FAST], "one request": [OWN]}
+    assert again.parts == {"part": [FAST], "start-up": [OWN]}
     assert again.failures == {"part: kafka: x": "too slow"}
     stored.write_text((tmp_path / f"result-{run.time}.json").read_text())
-    monkeypatch.setattr(sys, "argv", [*command, "--parts", "groups"])
+    monkeypatch.setattr(sys, "argv", [*command, "--parts", "matrix"])
+    monkeypatch.setattr(suite, "run_part", lambda part, quick: ([GOOD], {}))
     with pytest.raises(SystemExit):
         suite.main()
     again = Results.of_json((tmp_path / f"result-{run.time}.json").read_text())
-    assert list(again.parts) == ["part", "groups", "one request"]
+    assert list(again.parts) == ["part", "matrix", "start-up"]
 
 
 @linux_only("the benchmarks need /proc and epoll")
 def test_a_part_that_fails_is_named_and_the_others_are_kept(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    good = suite_parts.Part("good", "good", (), (), suite_parts.of_request_path)
-    bad = suite_parts.Part("bad", "bad", (), (), suite_parts.of_request_path)
+    good = suite_parts.Part("good", "good", (), (), suite_parts.of_rounds)
+    bad = suite_parts.Part("bad", "bad", (), (), suite_parts.of_rounds)
 
     def run_part(part: suite_parts.Part, quick: bool) -> tuple[list[Row], dict[str, str]]:
         if part is bad:
             raise RuntimeError("no <broker>")
-        rows = part.read({"produce": {"us": 50.0, "bytecodes": 3000.0}})
-        return list(rows), {"kafka: fetch": "too slow"}
+        return [OWN], {"kafka: fetch": "too slow"}
 
     monkeypatch.setattr(suite, "run_part", run_part)
     monkeypatch.setattr(suite, "PARTS", (bad, good))
@@ -124,16 +120,13 @@ def test_a_part_that_fails_is_named_and_the_others_are_kept(
     assert "bad failed" in capsys.readouterr().err
     text = (tmp_path / "results.md").read_text()
     assert "Failed: bad: no <broker>" in text
-    assert "|  | bytecodes | 3,000 | lower |" in text
+    assert "| one <request> | bytecodes | 3,000 | lower |" in text
 
 
 def test_what_the_parts_print_is_read() -> None:
     each = {"median": 2.0, "least": 1.0, "greatest": 3.0}
     (row,) = suite_parts.of_rounds({"workloads": {"latency": {"ms, p99": {"odradek": each, "kafka": each}}}})
     assert (row.of_kafka, row.is_short, row.spread["odradek"]) == (1.0, False, (1.0, 3.0))
-    held = {"500": {"resident_bytes": 6000.0, "descriptors": 3.0}}
-    rows = list(suite_parts.of_idle_partitions({"brokers": {"odradek": held}, "objects": {"a": 1.0, "b": 2.0}}))
-    assert [row.values["odradek"] for row in rows] == [6000.0, 3.0, 3.0]
 
 
 def test_bars_end_on_the_side_of_what_they_are() -> None:
@@ -144,32 +137,9 @@ def test_bars_end_on_the_side_of_what_they_are() -> None:
     assert ratio_chart({}) == ""
 
 
-def test_linkedins_figures_stand_beside_ours_in_their_table() -> None:
-    each = {"median": 500_000.0, "least": 1.0, "greatest": 3.0}
-    both = {"odradek": each, "kafka": each}
-    found = {"workloads": {"single producer, 3x sync": {"records/s": both, "CPU s/GB": both}}}
-    rows = list(suite_parts.of_replicas(found))
-    assert [row.values.get(linkedin.NAME) for row in rows] == [421_823, None]
-    assert [row.more_is_better for row in rows] == [True, False]
-    text = markdown(results(*rows))
-    assert "| Workload | Unit | Odradek | Kafka | LinkedIn 2014 | Ratio | Better |" in text
-    assert "| single producer, 3x sync | records/s | 500,000 | 500,000 | 421,823 | ~1.00 | higher |" in text
-    assert "<td>single producer, 3x sync<td>500,000 (47.7)" in page(results(*rows), None)
-    assert "LinkedIn" not in page(results(FAST), None)
-
-
-def test_brokers_of_one_machine_are_rows_by_their_number() -> None:
-    works = {work: {"rate": 80.0, "cpu": 2.0, "cores": 1.0} for work in scaling.WORKS}
-    found = {f"{kind} x {count}": works for kind in ("odradek", "kafka") for count in (4, 1)}
-    rows = list(suite_parts.of_scaling(found))
-    assert [row.name for row in rows[:2]] == ["produce, 1 broker", "produce, 4 brokers"]
-    assert all(row.of_kafka == 1.0 for row in rows)
-    assert len(rows) == 4 * len(scaling.WORKS)
-
-
 def test_markdown_has_the_machine_and_each_figure_once() -> None:
     run = replace(results(FAST, GOOD, SLOW), machine=Machine(2, "Linux", "3.11", 1.5, "AMD EPYC"))
-    run.parts["other"] = [replace(FAST, name="consume", values={"sink": 7.0, "odradek": 2.0, "kafka": 1.0})]
+    run.parts["other"] = [replace(FAST, name="consume", values={"odradek": 2.0, "kafka": 1.0})]
     text = markdown(run)
     assert text.count("2026-01-01: 2 cores of AMD EPYC, Python 3.11") == text.count("0.80") == 1
     assert "| start | s | 3.00 | 1.00 | 3.00 | lower |" in text
@@ -184,26 +154,14 @@ def test_flags_of_the_parts_reach_json_page_and_markdown() -> None:
         "kafka": {"other_load": 0.0, "invalid": False, "unsettled": True},
     }
     workloads = {"produce": {"MB/s": {"odradek": each, "kafka": each}}}
-    held = {"500": {"resident_bytes": 6000.0, "descriptors": 3.0}}
-    rows = [
-        *suite_parts.of_rounds({"workloads": workloads, "conditions": {"produce": conditions}}),
-        *suite_parts.of_failover({"odradek": {"stop": 1.0}, "conditions": conditions}),
-        *suite_parts.of_idle_partitions({"brokers": {"odradek": held}, "objects": {}, "conditions": conditions}),
-    ]
+    rows = suite_parts.of_rounds({"workloads": workloads, "conditions": {"produce": conditions}})
     run = Results.of_json(results(*rows).to_json())
-    assert [row.flags for row in run.parts["part"]] == [{"odradek": ["invalid"], "kafka": ["unsettled"]}] * 4
+    assert [row.flags for row in run.parts["part"]] == [{"odradek": ["invalid"], "kafka": ["unsettled"]}]
     assert "| produce | MB/s | 2.00 [invalid] | 2.00 [unsettled] |" in markdown(run)
     assert "`[unsettled]`: the warm-up ended" in markdown(run)
-    assert "4 of 4 figures are invalid" in page(run, None)
+    assert "1 of 1 figures are invalid" in page(run, None)
     assert "<b class=short>unsettled</b>" in page(run, None)
     assert list(changes(run, results(FAST))) == []
-
-
-def test_a_part_without_a_busy_check_gets_that_of_the_suite() -> None:
-    assert suite.checked(OWN, was_busy=True).flags == {"odradek": ["invalid"]}
-    assert suite.checked(OWN, was_busy=False) == OWN
-    valid = replace(OWN, flags={"odradek": []})
-    assert suite.checked(valid, was_busy=True) == valid
 
 
 def test_docs_take_unsettled_figures_and_refuse_invalid_ones(
@@ -233,26 +191,11 @@ def test_the_manual_gets_only_the_summary() -> None:
     values = {"odradek": 70.0, "kafka": 140.0}
     rate = Row("commit-1-c8", "requests/s", values, True, ratios={"odradek": 0.5})
     matrix = [rate, *(Row(rate.name, unit, values) for unit in (CPU, CLIENT, MEMORY)), Row("latency", "ms", values)]
-    run = replace(results(), parts={"matrix": matrix, "start-up": [SLOW], "connections": [GOOD]})
+    run = replace(results(), parts={"matrix": matrix, "start-up": [SLOW]})
     summary, whole = for_users(run), markdown(run)
     for text in ("worst workload | 0.50 (offset commits)", "| latency | ms |", "| start | s |"):
         assert (text in summary, text in whole) == (True, True)
-    for text in ("| `commit-1-c8` | requests/s |", "| memory | MB |"):
-        assert (text in summary, text in whole) == (False, True)
-
-
-@linux_only("the benchmarks need /proc and epoll")
-def test_slow_parts_run_only_when_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    ran: list[str] = []
-    monkeypatch.setattr(suite, "run", lambda parts, *_: ran.extend(part.name for part in parts))
-    monkeypatch.setattr(sys, "argv", ["suite", "--directory", str(tmp_path)])
-    suite.main()
-    assert ran[0] == "matrix"
-    assert "5,000 partitions" not in ran
-    ran.clear()
-    monkeypatch.setattr(sys, "argv", [*sys.argv, "--parts", "5,000 partitions"])
-    suite.main()
-    assert ran == ["5,000 partitions"]
+    assert ("| `commit-1-c8` | requests/s |" in summary, "| `commit-1-c8` | requests/s |" in whole) == (False, True)
 
 
 def test_no_heading_of_the_tables_is_one_of_the_document(tmp_path: Path) -> None:
@@ -283,8 +226,7 @@ def test_bars_of_rates_are_as_long_as_they_are() -> None:
     assert bar_chart({"produce": {"odradek": 0.0}}, "MB/s") == ""
 
 
-def test_the_full_form_fits_into_its_time() -> None:
-    assert sum(part.seconds for part in suite_parts.PARTS if part.default) <= suite_parts.BUDGET_S
+def test_every_part_has_time_to_spare() -> None:
     assert all(part.limit_s > 2 * part.seconds for part in suite_parts.PARTS)
 
 
@@ -299,7 +241,7 @@ def test_every_part_is_a_command_that_takes_its_arguments(
     parse = argparse.ArgumentParser.parse_args
 
     def parse_only(parser: argparse.ArgumentParser, *_: object) -> None:
-        for arguments in (part.arguments, part.quick or ()):
+        for arguments in (part.arguments, part.quick):
             parse(parser, ["--json", *arguments])
         raise Parsed
 
@@ -319,10 +261,5 @@ def test_clusters_compare_with_kafka_as_its_own_script_starts_it(
     assert not any("TieredStopAtLevel" in each for each in command)
 
 
-@pytest.mark.parametrize(
-    "settings",
-    [targets.BROKER_SETTINGS, beside.SETTINGS, group_load.DELAY, replicas.SETTINGS, scaling.SETTINGS],
-    ids=str,
-)
-def test_brokers_heed_all_that_benchmarks_set(settings: dict[str, str]) -> None:
-    assert list(warnings(settings)) == []
+def test_brokers_heed_all_that_benchmarks_set() -> None:
+    assert list(warnings(targets.BROKER_SETTINGS)) == []

@@ -1,5 +1,0 @@
-"""Runs the comparison of what applications wait for."""
-
-from benchmarks.latency.waits import main
-
-main()
