@@ -65,7 +65,6 @@ nav:
       - Spark: start/spark.md
   - Command line:
       - Producing and consuming: command-line/produce-and-consume.md
-      - Exporting and importing offsets: command-line/offsets.md
       - Schema registries: command-line/schemas.md
       - Coming from kcat and rpk: command-line/kcat-and-rpk.md
       - Kafka's tools in the image: command-line/kafka-tools.md
@@ -80,7 +79,6 @@ nav:
       - Request handling: concepts/requests.md
       - The log: concepts/log.md
       - Tiered storage: concepts/tiered-storage.md
-      - Timers and purgatories: concepts/timers.md
       - Replication: concepts/replication.md
       - The controller: concepts/controller.md
       - Consumer groups: concepts/groups.md
@@ -148,7 +146,6 @@ nav:
       - Archives: spark/archive.md
       - Mirroring: spark/mirror.md
       - Deployment: spark/cluster.md
-      - Patches to PySpark: spark/patches.md
       - Performance: spark/performance.md
   - Reference:
       - Configuration: reference/configuration.md
