@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import cramjam
 import lz4.block
+import zstandard
 
 from odradek.log.errors import DecompressionError, InvalidRecordError, UnknownCompressionError
 from odradek.log.records import slices
@@ -18,7 +19,6 @@ from odradek.log.records.compression.readers import (
     OverLimit,
     lz4_header,
     read_gzip,
-    read_zstd,
     xxh32,
 )
 from odradek.log.records.core import Reader
@@ -34,14 +34,22 @@ QUICK_LIMIT = 1024 * 1024
 _FREE_PIECES, _BYTES_PER_PIECE = 4, 2048
 
 _GZIP, _SNAPPY, _LZ4, _ZSTD = 1, 2, 3, 4
+_NAMES = "none", "gzip", "snappy", "lz4", "zstd"
 _MAX_COPIED = 4096
 """A copy of so many bytes costs less than a view."""
 _MAX_PIECE, _LZ4_BLOCK = MAX_PIECE, LZ4_BLOCK
 _XERIAL_MAGIC = int.from_bytes(XERIAL_MAGIC, signed=True)
 _PLAIN_LZ4 = int.from_bytes(LZ4_HEADER)
-_snappy_size, _snappy_block = cramjam.snappy.decompress_raw_len, cramjam.snappy.decompress_raw
-_lz4_block = lz4.block.decompress
-_FAULTS = InvalidRecordError, cramjam.DecompressionError, lz4.block.LZ4BlockError
+_snappy_block, _lz4_block = cramjam.snappy.decompress_raw, lz4.block.decompress
+_ZSTD_MAGIC, _ZSTD_SKIPPABLE, _ZSTD_LONGEST_HEADER = 0xFD2FB528, 0x184D2A5, 18
+_ZSTD_LAST, _ZSTD_TYPE, _ZSTD_ONE_BYTE = 1, 6, 2
+_ZSTD_BLOCK, _ZSTD_UNKNOWN_SIZE = zstandard.BLOCKSIZE_MAX, zstandard.CONTENTSIZE_UNKNOWN
+_ZSTD_MAX_KEPT = 512 * 1024
+"""A context that has expanded more than this is dropped, because it keeps a copy of the output."""
+_zstd_parameters, _zstd_header_size = zstandard.get_frame_parameters, zstandard.frame_header_size
+_idle_contexts: list[zstandard.ZstdDecompressor] = []
+"""A new one costs more than a small batch. There are as many as were in use at once. Lock-free: `pop` and `append`."""
+_FAULTS = InvalidRecordError, cramjam.DecompressionError, lz4.block.LZ4BlockError, zstandard.ZstdError
 
 
 class Pieces:
@@ -65,7 +73,12 @@ class Pieces:
         if codec == _GZIP:
             self.stream = read_gzip(reader.source[reader.at : reader.end], limit)
         elif codec == _ZSTD:
-            self.stream = read_zstd(reader.source[reader.at : reader.end], limit)
+            self.frame: Any = None
+            self.lowest_kept = limit - _ZSTD_MAX_KEPT
+            try:
+                self.context: Any = _idle_contexts.pop()
+            except IndexError:
+                self.context = zstandard.ZstdDecompressor()
         elif not _SNAPPY <= codec <= _LZ4:
             raise UnknownCompressionError(f"unknown compression codec {codec}")
 
@@ -110,11 +123,13 @@ class Pieces:
     def _next(self) -> Buffer | None:
         if self.stream is not None:
             return next(self.stream, None)
+        if self.codec == _ZSTD:
+            return self._next_zstd()
         return self._next_lz4() if self.codec == _LZ4 else self._next_snappy()
 
     def _damage(self, error: Exception) -> DecompressionError:
         reason = "the stream ends early" if isinstance(error, InvalidRecordError) else str(error)
-        return DecompressionError(("lz4: " if self.codec == _LZ4 else "snappy: ") + reason)
+        return DecompressionError(f"{_NAMES[self.codec]}: {reason}")
 
     def _take(self, size: int) -> Buffer:
         at = self.reader.skip(size)
@@ -153,8 +168,13 @@ class Pieces:
             raise DecompressionError("snappy: a stream header has an unknown magic number or version")
 
     def _snappy(self, size: int) -> Buffer | None:
+        reader = self.reader
+        start = reader.at
+        announced = reader.groups(35)  # the library's function for this takes as long as a small block
+        if announced >> 32 or reader.at - start > size:
+            raise DecompressionError("snappy: a block has an invalid header")
+        reader.seek(start, reader.end)
         block = self._take(size)
-        announced = _snappy_size(block)
         self._spend(announced)
         if announced > 64 * size:  # a block holds at most 64 output bytes for three input bytes
             raise DecompressionError("snappy: a block claims more than it can hold")
@@ -174,25 +194,72 @@ class Pieces:
                 reader.skip(8 if header >> 16 & 0x08 else 0)  # the content size
                 layout = lz4_header(reader.bytes_at(self.start, reader.at - self.start), self.checks_headers)
                 self.block_max, self.has_checksums = layout
-        word = self._little_endian()
+        word = self._little_endian(4)
         if not word:
             return None
         size = word & 0x7FFFFFFF
         if size > self.block_max:
             raise DecompressionError("lz4: invalid block length")
         piece = self._take(size)
-        if self.has_checksums and self._little_endian() != xxh32(piece):
+        if self.has_checksums and self._little_endian(4) != xxh32(piece):
             raise DecompressionError("lz4: wrong block checksum")
         if word == size:  # or the block is stored as it is
             piece = _lz4_block(piece, self.block_max)  # an upper bound, which declares that no size precedes the block
         self._spend(len(piece))
         return piece
 
-    def _little_endian(self) -> int:
-        at = self.reader.skip(4)
+    def _next_zstd(self) -> Buffer | None:
+        """The library bounds no output of a stream, so it gets only as many blocks as the limit has room for."""
+        reader = self.reader
+        start = reader.at
+        if self.frame is None:
+            if start == reader.end != self.start:
+                if self.context is not None and self.limit >= self.lowest_kept:
+                    _idle_contexts.append(self.context)
+                self.context = None
+                return None
+            if not self._open_zstd_frame():
+                return b""
+        blocks, is_last = min(self.limit // self.block_max + 1, _MAX_PIECE // _ZSTD_BLOCK), False
+        while blocks and not is_last:
+            word = self._little_endian(3)
+            reader.skip(1 if word & _ZSTD_TYPE == _ZSTD_ONE_BYTE else word >> 3)
+            blocks, is_last = blocks - 1, word & _ZSTD_LAST != 0
+        size = reader.at - start + (4 if is_last and self.has_checksums else 0)
+        reader.seek(start, reader.end)
+        piece: bytes = self.frame.decompress(self._take(size))
+        if is_last:
+            if not self.frame.eof:
+                raise DecompressionError("zstd: the stream ends early")
+            self.frame = None
+        self._spend(len(piece))
+        return piece
+
+    def _open_zstd_frame(self) -> bool:
+        """Passes a frame's header, or else the whole of a skippable frame."""
+        reader = self.reader
+        start = reader.at
+        if (magic := self._little_endian(4)) != _ZSTD_MAGIC:
+            if magic >> 4 != _ZSTD_SKIPPABLE:
+                raise DecompressionError("zstd: unknown frame")
+            reader.skip(self._little_endian(4))
+            return False
+        header = slices.copy_of(reader.data, start, min(reader.end - start, _ZSTD_LONGEST_HEADER))
+        declared = _zstd_parameters(header)
+        if _ZSTD_UNKNOWN_SIZE != declared.content_size > self.limit:
+            raise OverLimit
+        window = declared.window_size
+        self.block_max = (window or 1) if window < _ZSTD_BLOCK else _ZSTD_BLOCK
+        self.has_checksums = declared.has_checksum
+        reader.skip(_zstd_header_size(header) - 4)
+        self.frame = self.context.decompressobj()
+        return True
+
+    def _little_endian(self, size: int) -> int:
+        at = self.reader.skip(size)
         word = 0
-        for index in range(4):
-            word = word << 8 | self.reader.data[at + 3 - index]
+        for index in range(size):
+            word = word << 8 | self.reader.data[at + size - 1 - index]
         return word
 
 

@@ -1,4 +1,4 @@
-"""The readers of gzip and zstd, and the headers of snappy and lz4, for `expansion.Pieces`. All are thread-safe.
+"""The reader of gzip, and the headers of snappy and lz4, for `expansion.Pieces`. All are thread-safe.
 
 The libraries decompress without the GIL but copy their output with it, so a piece has a bounded size.
 
@@ -14,7 +14,6 @@ from collections.abc import Iterator
 from functools import lru_cache
 
 import lz4.frame
-import zstandard
 
 from odradek.log.errors import DecompressionError
 from odradek.log.records.batch import Buffer
@@ -55,64 +54,6 @@ def read_gzip(data: Buffer, limit: int, slice_bytes: int = MAX_PIECE) -> Iterato
         else:
             at += len(taken) - len(member.unconsumed_tail)
     raise DecompressionError("gzip: the stream ends early")
-
-
-# zstd
-
-_ZSTD_MAGIC = 0xFD2FB528
-_ZSTD_SKIPPABLE = range(0x184D2A50, 0x184D2A60)
-_ZSTD_BLOCK = zstandard.BLOCKSIZE_MAX
-_ZSTD_BLOCKS = MAX_PIECE // _ZSTD_BLOCK
-_ZSTD_LAST, _ZSTD_TYPE, _ZSTD_ONE_BYTE = 1, 6, 2
-_ZSTD_MAX_KEPT = 512 * 1024
-"""A context that has expanded more than this is dropped, because it keeps a copy of the output."""
-_zstd_start = struct.Struct("<II").unpack_from
-_zstd_block = struct.Struct("<HB").unpack_from
-_idle_contexts: list[zstandard.ZstdDecompressor] = []
-"""A new one costs more than a small batch. There are as many as were in use at once. Lock-free: `pop` and `append`."""
-
-
-def read_zstd(data: Buffer, limit: int) -> Iterator[Buffer]:
-    """The library bounds no output of a stream, so it gets only as many blocks at a time as the limit has room for."""
-    try:
-        context = _idle_contexts.pop()
-    except IndexError:
-        context = zstandard.ZstdDecompressor()
-    view, at, room = memoryview(data), 0, limit
-    try:
-        while at < len(view) or not at:
-            magic, size = _zstd_start(view, at)
-            if magic != _ZSTD_MAGIC:
-                if magic not in _ZSTD_SKIPPABLE or (at := at + 8 + size) > len(view):
-                    raise DecompressionError("zstd: unknown frame")
-                yield b""
-                continue
-            header = view[at:]
-            declared = zstandard.get_frame_parameters(header)
-            if room < declared.content_size != zstandard.CONTENTSIZE_UNKNOWN:
-                raise OverLimit
-            block_max = (declared.window_size or 1) if declared.window_size < _ZSTD_BLOCK else _ZSTD_BLOCK
-            frame, end = context.decompressobj(), at + zstandard.frame_header_size(header)
-            while not frame.eof:
-                blocks = room // block_max + 1 if room < block_max * _ZSTD_BLOCKS else _ZSTD_BLOCKS
-                while blocks:
-                    low, high = _zstd_block(view, end)
-                    end += 4 if low & _ZSTD_TYPE == _ZSTD_ONE_BYTE else 3 + (low >> 3 | high << 13)
-                    if low & _ZSTD_LAST:
-                        end += 4 if declared.has_checksum else 0
-                        break
-                    blocks -= 1
-                piece, at = frame.decompress(view[at:end]), end
-                room -= len(piece)
-                if room < 0:
-                    raise OverLimit
-                yield piece
-    except struct.error:
-        raise DecompressionError("zstd: the stream ends early") from None
-    except zstandard.ZstdError as e:
-        raise DecompressionError(f"zstd: {e}") from None
-    if limit - room <= _ZSTD_MAX_KEPT:
-        _idle_contexts.append(context)
 
 
 # snappy

@@ -12,7 +12,7 @@ import zstandard
 
 from odradek.log.errors import DecompressionError
 from odradek.log.records import core
-from odradek.log.records.compression import expansion, readers
+from odradek.log.records.compression import expansion
 from odradek.log.records.compression.codecs import compress, decompress, pieces_of
 from odradek.log.records.compression.expansion import QUICK_LIMIT
 from odradek.log.records.compression.readers import LZ4_HEADER, MAX_PIECE, XERIAL_HEADER, OverLimit
@@ -140,7 +140,7 @@ def test_a_declared_size_is_not_allocated(codec, payload):
 def test_a_zstd_context_is_reused_but_never_shared(monkeypatch):
     created, create = [], zstandard.ZstdDecompressor
     monkeypatch.setattr(zstandard, "ZstdDecompressor", lambda: created.append(1) or create())
-    monkeypatch.setattr(readers, "_idle_contexts", [])
+    monkeypatch.setattr(expansion, "_idle_contexts", [])
     payloads = [FRAMINGS[name][1](text(500)) for name in ("zstd-stream", "zstd-content-size")] * 5
     assert {decompress(4, payload) for payload in payloads} == {text(500)}
     assert len(created) == 1
@@ -149,7 +149,7 @@ def test_a_zstd_context_is_reused_but_never_shared(monkeypatch):
     first = bytes(next(pieces))
     assert decompress(4, payloads[0]) == text(500)
     assert first + b"".join(pieces) == large
-    assert (len(created), len(readers._idle_contexts)) == (2, 1)
+    assert (len(created), len(expansion._idle_contexts)) == (2, 1)
 
 
 def test_lz4_blocks_with_checksums_are_read():
