@@ -110,11 +110,11 @@ def _write_of(
 def _on_replicated(broker: BrokerContext, writes: Sequence[Write]) -> None:
     for write in writes:
         marker, finish = write.sender
-        errors = {place.tp: result.error for place, result in write.results.items()}
+        errors = {place.tp: error for place, (_, error, *_) in write.rows.items()}
         decided = {
             place.tp.partition: partial(_is_later, broker, marker.producer_id, place.tp, result.base_offset)
-            for place, result in write.results.items()
-            if place.tp.topic == OFFSETS_TOPIC and not result.error
+            for place in write.rows
+            if place.tp.topic == OFFSETS_TOPIC and not (result := write.result(place)).error
         }
         if decided:
             # The response lets the next transaction begin, whose offsets must not be decided with these.

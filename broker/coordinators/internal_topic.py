@@ -148,8 +148,8 @@ def _call_back(writes: Sequence[Write]) -> None:
     failure = None
     for write in writes:
         try:
-            (result,) = write.results.values()
-            write.sender(result.error, result.base_offset)
+            ((_, error, base_offset, _, _, _, _, _),) = write.rows.values()
+            write.sender(error, base_offset)
         except Exception as raised:
             failure = failure or raised
     if failure is not None:

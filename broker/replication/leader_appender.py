@@ -34,7 +34,6 @@ _NONE: Final = ErrorCode.NONE
 _PRODUCER_STATE = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOWN_PRODUCER_ID})
 """With these errors a producer is told the log start offset, which shows whether retention has removed its records."""
 _IS_WAITING, _LAST_OFFSET = attrgetter("waiting"), itemgetter(0)
-_new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
 
 Waits = dict[Terms, list[Waiter]]
 """The written batches that wait for the replicas or for a sync."""
@@ -227,14 +226,13 @@ def _hand_out(runs: dict[Target, Run]) -> Waits:
     """Give the writes their results. Returns the batches that have to wait, in log order for each partition."""
     waits: Waits = {}
     for target, run in runs.items():
-        offsets, aside, may_wait = run.offsets, run.aside, not run.is_replicated
+        index, offsets, aside, may_wait = target.tp.partition, run.offsets, run.aside, not run.is_replicated
         for write, batch in run.batches.items():
             if write not in aside:
-                write.results[target] = _new(AppendResult, (_NONE, offsets[write], -1, run.log_start_offset, (), None))
+                write.rows[target] = index, _NONE, offsets[write], -1, run.log_start_offset, (), None, None
             else:
-                result = write.results[target] = _as_result(aside[write], run.log_start_offset)
+                write.set_result(target, result := _as_result(aside[write], run.log_start_offset))
                 if result.error:
-                    write.has_failed = True
                     continue
             if may_wait and (write.acks == -1 or (write.acks and run.awaits_flush)):
                 write.waiting += 1

@@ -357,7 +357,7 @@ class ReplicaManager:
         waits = appender.append((write,), origin)
         write.batches.clear()
         appender.await_replicas(
-            (write,), waits, lambda _: callback({place.tp: result for place, result in write.results.items()})
+            (write,), waits, lambda _: callback({place.tp: write.result(place) for place in write.rows})
         )
 
     def sync_soon(self, partition: Partition, log: PartitionLog) -> None:

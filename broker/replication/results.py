@@ -19,6 +19,10 @@ DEBUGGING_REPLICA_ID = -2
 FUTURE_REPLICA_ID = -3
 
 
+Row = tuple[int, ErrorCode, int, int, int, Sequence[Any], str | None, None]
+"""An `AppendResult` as a Produce response takes it: after the partition's index, and with no current leader."""
+
+
 class AppendResult(NamedTuple):
     """The outcome of one batch, in the order of a Produce response. Offsets are -1 when nothing was appended."""
 
@@ -45,7 +49,8 @@ class Write:
     """The batches of one sender, one for each partition: a Produce request, a coordinator's records, or a marker.
 
     `guards` prove that transactional batches were verified with their coordinator (KIP-890), and a marker has the
-    `transaction_version` of its coordinator. `waiting` counts the partitions whose `results` are not final yet.
+    `transaction_version` of its coordinator. `rows` has the results, as plain tuples because a named one takes
+    five times as long to make. `waiting` counts the partitions whose results are not final yet.
     """
 
     __slots__ = (
@@ -53,7 +58,7 @@ class Write:
         "batches",
         "guards",
         "has_failed",
-        "results",
+        "rows",
         "sender",
         "timeout_ms",
         "transaction_version",
@@ -66,7 +71,7 @@ class Write:
         self.timeout_ms = timeout_ms
         self.sender = sender
         self.batches: dict[Any, CheckedBatch] = {}
-        self.results: dict[Any, AppendResult] = {}
+        self.rows: dict[Any, Row] = {}
         self.guards: dict[Any, VerificationGuard] | None = None
         self.has_failed = False
         self.waiting = self.transaction_version = 0
@@ -74,7 +79,15 @@ class Write:
     def fail(self, target: Target, result: AppendResult) -> None:
         """Keep a partition's batch from its log."""
         self.batches.pop(target, None)
-        self.results[target], self.has_failed = result, True
+        self.set_result(target, result)
+
+    def result(self, target: Target) -> AppendResult:
+        return AppendResult(*self.rows[target][1:-1])
+
+    def set_result(self, target: Target, result: AppendResult) -> None:
+        self.rows[target] = (target.tp.partition, *result, None)
+        if result.error:
+            self.has_failed = True
 
 
 class ClientMetadata(NamedTuple):

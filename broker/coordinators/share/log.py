@@ -56,8 +56,8 @@ class ReplicatedStateLog:
         write.batches[place] = place.check(batch, AppendOrigin.COORDINATOR)
         self._appender.append((write,), AppendOrigin.COORDINATOR)
         if write.has_failed:
-            raise ApiError(write.results[place].error)
-        return write.results[place].base_offset
+            raise ApiError(write.result(place).error)
+        return write.result(place).base_offset
 
     def await_replication(self, offset: int, timeout_ms: int, on_done: Callable[[ErrorCode], None]) -> None:
         log = self._leader_log()
@@ -66,9 +66,10 @@ class ReplicatedStateLog:
             return
         # An answer may rest on a record that another request has written, or that was loaded.
         place, write = Place(self._tp, self._partitions), Write(ALL_REPLICAS, timeout_ms)
-        write.results[place], write.waiting = AppendResult(ErrorCode.NONE, offset), 1
+        write.set_result(place, AppendResult(ErrorCode.NONE, offset))
+        write.waiting = 1
         waits: Waits = {(place, ALL_REPLICAS, timeout_ms): [(offset, write)]}
-        self._appender.await_replicas((write,), waits, lambda _: on_done(write.results[place].error))
+        self._appender.await_replicas((write,), waits, lambda _: on_done(write.result(place).error))
 
     def read(self, buffer_bytes: int) -> Iterable[Batch]:
         log = self._leader_log()

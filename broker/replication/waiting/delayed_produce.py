@@ -16,7 +16,7 @@ from odradek.timer.purgatory import DelayedOperation
 _NO_TIMEOUT_MS: Final = 2**31 - 1
 _EVERY_OFFSET: Final = 2**63
 _settling: Final = threading.Lock()
-"""Guards the writes that wait, whose partitions complete on different threads. Nothing is called under it."""
+"""Guards the writes that wait, whose partitions complete on different threads. No other lock is taken under it."""
 
 Terms = tuple[Target, int, int]
 """The partition, the acks and the timeout in ms, which the batches of one operation have in common."""
@@ -87,8 +87,7 @@ class DelayedProduce(DelayedOperation):
             released, self._waiters = self._waiters[:count], self._waiters[count:]
             for _, write in released:
                 if error:
-                    write.results[self._target] = write.results[self._target]._replace(error=error)
-                    write.has_failed = True
+                    write.set_result(self._target, write.result(self._target)._replace(error=error))
                 write.waiting -= 1
                 if not write.waiting:
                     finished.append(write)

@@ -56,7 +56,7 @@ def append(
 def _note_failures(produce: Produce) -> None:
     """Let the connection remember the batches that were not appended."""
     for key, route, records in produce.sent():
-        if produce.results[route].error:
+        if produce.result(route).error:
             note_refusal(produce.request.connection, route.tp.topic or key, route.index, records, route.log)
 
 
@@ -66,7 +66,7 @@ def _begin_wait(broker: BrokerContext, budget: Budget, produce: Produce) -> None
     terms = None if budget.may_block else _terms_of(broker, produce)
     if produce.waiting:
         request.local_done_ns = request.local_done_ns or request.responder.now_ns()
-    request.drop_body(produce.results if produce.acks else (), traced_fields(request))  # isolation needs its routes
+    request.drop_body(produce.rows if produce.acks else (), traced_fields(request))  # isolation needs its routes
     del produce.row, produce.batches, produce.transactional
     if terms is not None:
         broker.read_ahead.pass_over(request, terms)

@@ -170,7 +170,7 @@ def _is_denied(broker: BrokerContext, produce: Produce) -> bool:
     authorizer, connection, name = broker.authorizer, produce.request.connection, produce.row[0]
     if authorizer.allows_everything:
         return False
-    errors = {each.error for each in produce.results.values()}
+    errors = {produce.result(route).error for route in produce.rows}
     if ErrorCode.TOPIC_AUTHORIZATION_FAILED in errors:
         return True
     if name and not authorizer.authorize(

@@ -30,12 +30,12 @@ def respond(broker: BrokerContext, produces: Iterable[Produce]) -> None:
     alike: dict[tuple[int, ...], tuple[list[Request], list[Any]]] = {}  # by their error codes, which are counted
     has_quotas = broker.quotas.is_active
     for produce in produces:
-        request, results, topics = produce.request, produce.results, []
+        request, results, topics = produce.request, produce.rows, []
         try:
             for name, topic_id, routes in produce.topics:
                 rows = []
                 for route in routes:
-                    rows.append((route.index,) + results[route] + (None,))  # a star would take half as long again
+                    rows.append(results[route])
                 topics.append((name, topic_id, rows))
             codes, nodes = _explain(broker, produce, topics) if produce.has_failed else ((0,) * len(results), ())
             if produce.has_failed and OVERTAKING in codes:

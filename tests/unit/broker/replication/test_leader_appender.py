@@ -30,7 +30,7 @@ def send(broker, *requests):
             write.batches[place] = place.check(records, AppendOrigin.CLIENT)
 
     def note(finished):
-        done.extend((each.sender, *(result[:2] for result in each.results.values())) for each in finished)
+        done.extend((each.sender, *(each.result(place)[:2] for place in each.rows)) for each in finished)
 
     appender.await_replicas(writes, appender.append(writes, AppendOrigin.CLIENT), note)
     return done
