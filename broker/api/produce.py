@@ -32,6 +32,7 @@ from odradek.broker.requests.produce.appending import append, terms_if_certain
 from odradek.broker.requests.produce.conversion import wait_for_conversion
 from odradek.broker.requests.produce.holding import Gate, gate_of, wait_for_partitions
 from odradek.broker.requests.produce.overtaking import note_refused_request
+from odradek.broker.requests.produce.scans import Scans
 from odradek.broker.requests.read_ahead import has_more
 from odradek.broker.requests.registry import Call, api
 from odradek.log.records import budget as checks
@@ -77,11 +78,12 @@ def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Un
     work = checks.Budget(
         clock.wall_ms(), clock.monotonic_ns, budget.turn_rebuilt_bytes, budget.turn_expanded_bytes, budget.batch_bytes
     )
+    scans = Scans(routes, work, budget.may_block)
     admitted: list[Produce] = []
     unfinished: list[tuple[Request, Awaited | None]] = []
     for request in requests:
         try:
-            produce = admit(broker, routes, budget, work, request)
+            produce = admit(broker, scans, budget, request)
             if produce.has_failed and (cause := wait_for_partitions(broker, routes, produce)):
                 produce.keep_within_its_size()
                 unfinished.append((request, cause))
@@ -107,7 +109,7 @@ def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Un
             by_directory(broker, admitted, _directories_of, attrgetter("request"), step, forget)
             return unfinished
     elif any(map(has_more, admitted)) and not budget.may_block:
-        admit_next = partial(_admit_successor, partial(admit, broker, routes, budget, work), gate)
+        admit_next = partial(_admit_successor, partial(admit, broker, scans, budget), gate)
         broker.read_ahead.gather(admitted, partial(terms_if_certain, broker), admit_next)
     if admitted:
         unfinished += append(broker, budget, began_ns, admitted)

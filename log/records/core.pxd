@@ -12,7 +12,8 @@ cdef class Reader:
     cdef readonly object source
     cdef const unsigned char[::1] data
     cdef unsigned char[::1] room
-    cdef bint has_room
+    cdef Py_ssize_t room_size
+    cdef bint is_in_room
     cdef readonly Py_ssize_t at, end
     cdef int steps
     cdef public object meter
@@ -27,7 +28,7 @@ cdef class Reader:
     @cython.locals(at=Py_ssize_t)
     cpdef inline Py_ssize_t skip(self, int64_t size) except -1
 
-    @cython.locals(at=Py_ssize_t, index=Py_ssize_t, value=int64_t)
+    @cython.locals(at=Py_ssize_t)
     cpdef inline int64_t fixed(self, int size) except? -99
 
     @cython.locals(at=Py_ssize_t, value=uint64_t, byte=uint64_t, shift=int)

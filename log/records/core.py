@@ -34,11 +34,15 @@ class Reader:
     between `record_at` and `record_end`, and its key, value and headers begin at `fields_at`. `index` counts from 0.
     """
 
-    def __init__(self, data: Buffer, room: bytearray | None = None) -> None:
-        """With `room` of its own, a reader opens the buffers that fit in it sooner. They must not change meanwhile."""
-        self.has_room = room is not None
-        if room is not None:
-            self.room = room
+    def __init__(self, data: Buffer, room: int = 0) -> None:
+        """A reader copies a buffer of fewer than `room` bytes to one of its own, because a new typed view takes 180 ns.
+
+        Such a buffer must not change while it is read, and `data` is then longer than it.
+        """
+        self.room_size = room
+        self.is_in_room = False
+        if room:
+            self.room = bytearray(room)
         self.steps = 0
         self.meter: Callable[[int], object] | None = None
         """Is told how many records or headers are about to be read, and may refuse that by raising an error."""
@@ -47,12 +51,16 @@ class Reader:
     def open(self, data: Buffer) -> None:
         """Turns to the whole of another buffer."""
         self.source = data
-        if self.has_room:
-            self.data = slices.view_of(data, self.room)
+        self.at = 0
+        if self.room_size and len(data) < self.room_size:
+            self.end = slices.copy_all(self.room, data)
+            if not self.is_in_room:
+                self.data: Buffer = self.room
+                self.is_in_room = True
         else:
             self.data = data
-        self.at = 0
-        self.end = len(self.data)
+            self.is_in_room = False
+            self.end = len(self.data)
 
     def seek(self, start: int, end: int) -> None:
         if not 0 <= start <= end <= len(self.data):
@@ -78,12 +86,7 @@ class Reader:
     def fixed(self, size: int) -> int:
         """A signed big-endian number of 1 to 8 bytes."""
         at = self.skip(size)
-        value = self.data[at]
-        if value >= 0x80:
-            value -= 0x100
-        for index in range(at + 1, at + size):
-            value = value * 0x100 + self.data[index]
-        return value
+        return slices.fixed(self.data, at, size)
 
     def groups(self, bits: int) -> int:
         """An unsigned number in groups of seven bits, low group first. As in Kafka, bits beyond `bits` are dropped."""

@@ -36,6 +36,11 @@ def int32(source: Buffer, at: int) -> int:
     return number
 
 
+def fixed(source: Buffer, at: int, size: int) -> int:
+    """`int32` for 1 to 8 bytes, which must lie within the buffer."""
+    return int.from_bytes(source[at : at + size], signed=True)
+
+
 def copy_of(source: Buffer, at: int, size: int) -> bytes:
     """Compiled code makes it without a view in between."""
     return bytes(source[at : at + size])
@@ -51,6 +56,7 @@ def is_writable(buffer: Buffer) -> bool:
     return not memoryview(buffer).readonly
 
 
-def view_of(source: Buffer, room: bytearray) -> Buffer:
-    """The same bytes. Compiled code copies them to `room` if they fit, because a new typed view takes 180 ns."""
-    return source
+def copy_all(target: bytearray, source: Buffer) -> int:
+    """To the start of `target`. Returns the size. Compiled code makes no view of `source`."""
+    memoryview(target)[: len(source)] = source
+    return len(source)

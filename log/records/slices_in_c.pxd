@@ -42,6 +42,17 @@ cdef inline int32_t int32(const unsigned char[::1] source, Py_ssize_t at) except
     return <int32_t>(<uint32_t>first[0] << 24 | first[1] << 16 | first[2] << 8 | first[3])
 
 
+cdef inline int64_t fixed(const unsigned char[::1] source, Py_ssize_t at, int size) except? -99:
+    if at < 0 or not 0 < size <= source.shape[0] - at:
+        raise IndexError("a number lies outside its buffer")
+    cdef const unsigned char* first = &source[at]
+    cdef int64_t value = <signed char>first[0]
+    cdef int index
+    for index in range(1, size):
+        value = value * 0x100 + first[index]
+    return value
+
+
 cdef inline bytes copy_of(const unsigned char[::1] source, Py_ssize_t at, Py_ssize_t size):
     if at < 0 or not 0 <= size <= source.shape[0] - at:
         raise IndexError("a copy lies outside its buffer")
@@ -67,13 +78,13 @@ cdef inline bint is_writable(buffer) except -1:
     return writable
 
 
-cdef inline const unsigned char[::1] view_of(source, unsigned char[::1] room):
+cdef inline Py_ssize_t copy_all(unsigned char[::1] target, source) except -1:
     cdef Py_buffer view
     PyObject_GetBuffer(source, &view, PyBUF_SIMPLE)
     cdef Py_ssize_t size = view.len
-    if 0 < size <= room.shape[0]:
-        memmove(&room[0], view.buf, size)
+    if 0 < size <= target.shape[0]:
+        memmove(&target[0], view.buf, size)
     PyBuffer_Release(&view)
-    if size <= room.shape[0]:
-        return room[:size]
-    return source
+    if size > target.shape[0]:
+        raise IndexError("a copy lies outside its buffer")
+    return size

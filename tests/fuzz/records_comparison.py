@@ -3,10 +3,11 @@
 from odradek.log.records import core
 from odradek.log.records.scan import produced
 from tests.support.loops import interpreted
-from tests.support.record_bytes import read_independently, read_with, scanned, verdict
+from tests.support.record_bytes import read_independently, read_with, reusing, scanned, verdict
 from tests.support.stored_batches import compare_stored
 
 SOURCE_CORE, SOURCE_PRODUCED = interpreted(core), interpreted(produced)
+SCANS = produced.scan, reusing(core, produced)
 
 
 def copied(form, data, count):
@@ -25,6 +26,8 @@ def compare_forms(data):
         found = verdict(read_with, form, data, count, 1, size)
         assert found == expected, f"read: {found}, expected: {expected}"
         assert expected is None or read_independently(copied(form, data, count), count) == expected
-    found, expected = (scanned(form.scan, data, size, 0) for form in (produced, SOURCE_PRODUCED))
-    assert found == expected, f"compiled: {found}, source: {expected}"
+    expected = scanned(SOURCE_PRODUCED.scan, data, size, 0)
+    for scan in SCANS:
+        found = scanned(scan, data, size, 0)
+        assert found == expected, f"compiled: {found}, source: {expected}"
     compare_stored(data)

@@ -155,6 +155,17 @@ def drawn_batch(rng, now_ms):
     return mostly(batch, batch[: rng.randrange(len(batch))], batch, batch)
 
 
+def reusing(core, produced):
+    """`scan` as a Produce request has it: one reader takes all batches, and its room keeps earlier bytes."""
+    reader = core.Reader(b"", 400)
+
+    def scan(records, *arguments):
+        reader.open(records)
+        return produced.scan_opened(reader, *arguments)
+
+    return scan
+
+
 def scanned(scan, records, max_size, stop):
     """What a scan has found, or the type of its error."""
     try:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from struct import Struct
 from typing import Any, Final
@@ -11,8 +11,9 @@ from odradek.broker.replication.leader_appender import refusal_of
 from odradek.broker.replication.results import AppendResult, Write
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import Budget
-from odradek.broker.requests.kept.routes import Route, Routes
+from odradek.broker.requests.kept.routes import Route
 from odradek.broker.requests.produce.overtaking import OVERTAKING, overtakes
+from odradek.broker.requests.produce.scans import Scans
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.config import LogConfig
 from odradek.log.records import budget as checks
@@ -39,7 +40,7 @@ _IS_ZSTD: Final = FIRST_CODEC << _ZSTD
 _LENGTH_AT: Final = 8
 _MAGIC_AND_ATTRIBUTES: Final = Struct(">16xb4xh").unpack_from
 _INT: Final = Struct(">i").unpack_from
-_NO_ROUTES: Final[Mapping[int, Route]] = {}
+_NO_ROUTES: Final[dict[int, Route]] = {}
 _DECODE: Final = ProduceRequest.decode_rows
 
 Topic = tuple[str, bytes, list[tuple[int, Any]]]
@@ -99,10 +100,10 @@ class Produce(Write):
             del checked[tp]
 
 
-def admit(broker: BrokerContext, routes: Routes, budget: Budget, work: checks.Budget, request: Request) -> Produce:
+def admit(broker: BrokerContext, scans: Scans, budget: Budget, request: Request) -> Produce:
     """Parse a request and check its batches, each of which fails at once or goes to its log.
 
-    `work` is what remains of the budget for the checks. Raises ProtocolError, TooManyEntriesError and TooCostlyError.
+    Raises ProtocolError, TooManyEntriesError and TooCostlyError.
     """
     header, memory = request.header, 0
     version = header.api_version
@@ -114,7 +115,7 @@ def admit(broker: BrokerContext, routes: Routes, budget: Budget, work: checks.Bu
     elif len((row := _DECODE[version](request.frame, request.body_offset, budget.produce_entries))[3]) > 1:
         row = _with_each_topic_once(row)
     produce = Produce(request, row)
-    batches = produce.batches
+    routes = scans.routes
     for sent_name, topic_id, partitions in row[3]:
         key = topic_id if version >= _TOPIC_IDS_VERSION else sent_name
         name, known = routes.topics.get(key) or (routes.name_of(key), _NO_ROUTES)
@@ -123,31 +124,45 @@ def admit(broker: BrokerContext, routes: Routes, budget: Budget, work: checks.Bu
         else:
             refusal = _DENIED
         stop = faults if refusal is None else EVERYTHING
-        watched = stop | TRANSACTIONAL
-        listed: list[Route] = []
+        sent = dict(partitions)  # of a repeated partition, the last records count
+        listed, concerning, plain_memory = scans.of_topic(key, known, sent, stop, produce.batches)
         produce.topics.append((sent_name, topic_id, listed))
-        for index, records in dict(partitions).items():  # of a repeated partition, the last records count
-            route = known.get(index) or routes.find(key, index, budget.may_block)
-            listed.append(route)
-            try:
-                batch = scan(records or b"", route.max_bytes, stop, work)
-                if batch.traits & (watched | route.concerns):
-                    if batch.traits & TRANSACTIONAL:
-                        produce.transactional[route] = records
-                    if batch.traits & (stop | route.concerns):
-                        if _fails_before_the_log(broker, produce, route, batch, refusal):
-                            continue
-                        batch = _with_rules(request, route, batch, work)
-            except Exception as error:
-                batch = _refused(produce, route, records or b"", error, work)
-            batches[route] = batch
-            memory += batch.memory_bytes
+        memory += plain_memory
+        for route, records in concerning:
+            memory += _judge(broker, produce, route, records, stop, refusal, scans.work)
     if memory:
         time_ns, _ = request.conversion or (0, 0)  # of the rebuilt batches, whose memory is in the sum
         request.conversion = time_ns, memory
     if request.connection.refused_batches:
         _refuse_overtakers(produce)
     return produce
+
+
+def _judge(
+    broker: BrokerContext,
+    produce: Produce,
+    route: Route,
+    records: Any,
+    stop: int,
+    refusal: ErrorCode | None,
+    work: checks.Budget,
+) -> int:
+    """Decide on a batch whose scan has failed, or has found something of concern. Returns its `memory_bytes`."""
+    batch = produce.batches[route]
+    if isinstance(batch, Exception):
+        produce.batches[route] = _refused(produce, route, records, batch, work)
+        return 0
+    if batch.traits & TRANSACTIONAL:
+        produce.transactional[route] = records
+    try:
+        if batch.traits & (stop | route.concerns):
+            if _fails_before_the_log(broker, produce, route, batch, refusal):
+                return 0
+            batch = _with_rules(produce.request, route, batch, work)
+    except Exception as error:
+        batch = _refused(produce, route, records, error, work)
+    produce.batches[route] = batch
+    return batch.memory_bytes
 
 
 def _with_each_topic_once(row: Row) -> Row:

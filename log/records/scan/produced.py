@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from odradek.log.records import batch, traits
+from odradek.log.records import batch, slices, traits
 from odradek.log.records.budget import Budget, TooCostlyError
 from odradek.log.records.checked import CheckedBatch, unread
 from odradek.log.records.checksum import crc32c
@@ -31,10 +31,8 @@ _QUICK_LIMIT = QUICK_LIMIT
 _SMALL_BYTES, _SMALL_EXPANSION = 2048, 8
 """A small batch may expand so many times even when others have used the budget up."""
 _CHECKED_AT, _CHECKED = batch.ATTRIBUTES_OFFSET, slice(batch.ATTRIBUTES_OFFSET, None)
-_ROOM_BYTES = 4096
-_idle_readers: list[Reader] = []
-"""There is at most one for each thread that scans. Lock-free: `pop` and `append` are atomic."""
-_take_reader = _idle_readers.pop
+_MAX_COPIED = 4096
+"""A copy of so many bytes costs less than a view."""
 _crc32c = crc32c  # the compiled form looks an imported name up at each use
 
 
@@ -44,27 +42,21 @@ def scan(records: Any, max_size: int, stop: int, budget: Budget) -> CheckedBatch
     The records are not read if the batch is misframed or oversized, has an unknown codec, or has a trait of `stop`; the
     header's largest timestamp then stands for theirs. Raises InvalidRecordError, and what the budget raises.
     """
-    try:
-        reader = _take_reader()
-    except IndexError:
-        reader = Reader(b"", bytearray(_ROOM_BYTES))
-    reader.open(records)
-    checked = _scan(reader, max_size, stop, budget)
-    reader.open(b"")
-    reader.meter = None
-    _idle_readers.append(reader)
-    return checked
+    return scan_opened(Reader(records), max_size, stop, budget)
 
 
-def _scan(reader: Reader, max_size: int, stop: int, budget: Budget) -> CheckedBatch:
+def scan_opened(reader: Reader, max_size: int, stop: int, budget: Budget) -> CheckedBatch:
+    """`scan` for a reader that has just opened the batch, and may serve for many."""
     records, size = reader.source, reader.end
     if size < _HEADER_SIZE:
         return unread(records, traits.MISFRAMED)
-    base, length = reader.fixed(8), reader.fixed(4)
-    reader.skip(4)  # the leader epoch
-    magic, crc, attributes, delta = reader.fixed(1), reader.fixed(4), reader.fixed(2), reader.fixed(4)
-    earliest, latest = reader.fixed(8), reader.fixed(8)
-    producer, epoch, sequence, count = reader.fixed(8), reader.fixed(2), reader.fixed(4), reader.fixed(4)
+    reader.skip(_HEADER_SIZE)
+    base, length = slices.fixed(reader.data, 0, 8), slices.fixed(reader.data, 8, 4)
+    magic, crc = slices.fixed(reader.data, 16, 1), slices.fixed(reader.data, 17, 4)
+    attributes, delta = slices.fixed(reader.data, 21, 2), slices.fixed(reader.data, 23, 4)
+    earliest, latest = slices.fixed(reader.data, 27, 8), slices.fixed(reader.data, 35, 8)
+    producer, epoch = slices.fixed(reader.data, 43, 8), slices.fixed(reader.data, 51, 2)
+    sequence, count = slices.fixed(reader.data, 53, 4), slices.fixed(reader.data, 57, 4)
     if magic != 2 or length + _LOG_OVERHEAD != size:
         return unread(records, traits.MISFRAMED | (attributes & traits.TRANSACTIONAL if magic == 2 else 0))
     codec = attributes & _CODEC_MASK
@@ -72,8 +64,7 @@ def _scan(reader: Reader, max_size: int, stop: int, budget: Budget) -> CheckedBa
     if size > max_size:
         found |= traits.OVERSIZED
     else:
-        # A small copy costs less than a view.
-        covered: Any = reader.bytes_at(_CHECKED_AT, size - _CHECKED_AT) if size <= _ROOM_BYTES else records[_CHECKED]
+        covered: Any = reader.bytes_at(_CHECKED_AT, size - _CHECKED_AT) if size <= _MAX_COPIED else records[_CHECKED]
         computed = _crc32c(covered)
         if computed != crc & _UINT32:
             found |= traits.WRONG_CHECKSUM
@@ -90,8 +81,8 @@ def _scan(reader: Reader, max_size: int, stop: int, budget: Budget) -> CheckedBa
     if codec:
         reader.open(expand_within(budget, codec, reader))
         checked.memory_bytes = _HEADER_SIZE + reader.end
-    if _STEP_COST and reader.end > _FREE_BYTES:
-        reader.meter = partial(_spend, budget)
+    if _STEP_COST:
+        reader.meter = partial(_spend, budget) if reader.end > _FREE_BYTES else None
     reader.begin(reader.at, reader.end, count)
     most = least = 0
     while reader.next():

@@ -9,9 +9,9 @@ import pytest
 
 from odradek.broker.requests.contract import LOOP
 from odradek.broker.requests.produce import admission, responses
+from odradek.log.records import budget
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression.codecs import Codec, compress
-from odradek.log.records.scan import produced
 from odradek.log.records.validation import batch_checks
 from odradek.log.records.validation.record_checks import MAX_RECORD_ERRORS
 from odradek.log.segments.file_records import FileRecords
@@ -84,6 +84,31 @@ def held(monkeypatch, owner, name):
         yield arrived
     finally:
         proceed.set()
+
+
+class Expansions(budget.Budget):
+    """A scan is compiled and cannot be patched, but it charges its budget for each attempt to decompress."""
+
+    sizes = None
+
+    def __setattr__(self, name, value):
+        if name == "bytes_left" and hasattr(self, name):
+            self.note(self.bytes_left - value)
+        super().__setattr__(name, value)
+
+    def spend(self, cost):
+        """The uncompiled form also charges for its records."""
+
+    def note(self, size):
+        self.sizes.append(size)
+
+
+@pytest.fixture
+def expanded(monkeypatch):
+    """The bytes that each attempt to decompress a batch has cost from now on."""
+    monkeypatch.setattr(Expansions, "sizes", [])
+    monkeypatch.setattr(budget, "Budget", Expansions)
+    return Expansions.sizes
 
 
 def in_tiny_frames(size):
@@ -221,9 +246,9 @@ def test_a_flush_holds_no_lock_and_hides_its_records_until_it_is_done(broker, mo
     assert partition.log.high_watermark == 1
 
 
-def test_a_batch_checked_for_a_deleted_topic_does_not_reach_its_successor(broker, monkeypatch):
+def test_a_batch_checked_for_a_deleted_topic_does_not_reach_its_successor(broker, monkeypatch, expanded):
     topic = new_topic(broker)
-    with held(monkeypatch, admission, "scan") as arrived:
+    with held(monkeypatch, Expansions, "note") as arrived:
         (slow,) = send(broker, produce_request(topic, batch([bytes(3 << 20)], codec=Codec.ZSTD)))
         assert arrived.wait(30)
         assert not broker.call(DeleteTopicsRequest(topic_names=[topic], timeout_ms=30_000), 5).responses[0].error_code
@@ -242,8 +267,8 @@ def test_a_response_names_a_bounded_number_of_records(broker):
     assert [error.batch_index for error in result.record_errors] == list(range(MAX_RECORD_ERRORS))
 
 
-@pytest.mark.parametrize(("owner", "name"), [(admission, "refusal_of"), (admission, "scan"), (responses, "_charge")])
-def test_an_exception_fails_its_own_request_only(broker, monkeypatch, owner, name):
+@pytest.mark.parametrize(("owner", "name"), [(admission, "refusal_of"), (Expansions, "note"), (responses, "_charge")])
+def test_an_exception_fails_its_own_request_only(broker, monkeypatch, expanded, owner, name):
     topic, function, calls = new_topic(broker), getattr(owner, name), []
 
     def fail_the_second(*arguments):
@@ -254,7 +279,7 @@ def test_an_exception_fails_its_own_request_only(broker, monkeypatch, owner, nam
 
     monkeypatch.setattr(owner, name, fail_the_second)
     monkeypatch.setattr(broker.context.quotas, "is_active", True)
-    clients = send(broker, *[batch_of(topic)] * 3)
+    clients = send(broker, *[produce_request(topic, batch([b"v"], codec=Codec.LZ4))] * 3)
     assert [results(client)[0][0] for client in clients] == [NONE, ErrorCode.UNKNOWN_SERVER_ERROR, NONE]
 
 
@@ -297,27 +322,14 @@ def test_a_verified_request_returns_to_the_loop(broker, monkeypatch, configs):
     assert threads == [threading.get_ident()]
 
 
-@pytest.fixture
-def expanded(monkeypatch):
-    """The sizes of the batches that are decompressed from now on."""
-    sizes, scan = [], produced.scan
-
-    def note(*arguments):
-        checked = scan(*arguments)
-        sizes.extend(filter(None, [checked.memory_bytes]))
-        return checked
-
-    monkeypatch.setattr(admission, "scan", note)
-    monkeypatch.setattr(batch_checks, "scan", note)
-    return sizes
-
-
 def test_the_pool_does_not_decompress_what_the_loop_has_checked(broker, pooled, expanded):
     request = produce_request(new_topic(broker, partitions=2), batch([b"v"], codec=Codec.LZ4))
     costly = PartitionProduceData(index=1, records=batch([bytes(3 << 20)], codec=Codec.ZSTD))
     request.topic_data[0].partition_data.append(costly)
     assert results(*send(broker, request)) == [(NONE, 0)] * 2
-    assert (len(pooled), len(expanded)) == (1, 2)
+    small, attempt, large = expanded
+    assert len(pooled) == 1
+    assert small < attempt == LOOP.batch_bytes < large
 
 
 def ask_for_verification(broker, monkeypatch, topic):

@@ -5,12 +5,13 @@ import random
 import runpy
 import sys
 from collections import Counter
+from itertools import product
 
 import pytest
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import DecompressionError, InvalidRecordError, LogError
-from odradek.log.records import traits
+from odradek.log.records import core, traits
 from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import HEADER_SIZE, RecordBatch
 from odradek.log.records.budget import Budget, TooCostlyError
@@ -23,7 +24,7 @@ from odradek.log.records.validation.batch_checks import HEADER_FAULTS, apply_rul
 from odradek.platform.compiled import FINDER
 from tests import sized
 from tests.support.loops import interpreted
-from tests.support.record_bytes import drawn_batch, read_independently, scanned, verdict
+from tests.support.record_bytes import drawn_batch, read_independently, reusing, scanned, verdict
 from tests.support.wire import batch
 
 SOURCE = interpreted(produced)
@@ -42,12 +43,13 @@ CONFIGS = [
 @pytest.mark.parametrize("seed", sized.seeds(3))
 def test_both_scans_give_the_same_results(seed):
     rng, seen = random.Random(seed), Counter()
+    scans = scan, reusing(core, produced), reusing(interpreted(core), SOURCE)
     for _ in range(700):
         data = drawn_batch(rng, NOW)
         arguments = rng.choice((300, 1 << 20, 1 << 20)), rng.choice((0, 0, HEADER_FAULTS, traits.EVERYTHING))
         expected = scanned(SOURCE.scan, data, *arguments)
-        for buffer in (data, bytearray(data), memoryview(data)):
-            assert scanned(scan, buffer, *arguments) == expected, (data.hex(), arguments)
+        for each, buffer in product(scans, (data, bytearray(data), memoryview(data))):
+            assert scanned(each, buffer, *arguments) == expected, (data.hex(), arguments)
         seen.update(["error"] if isinstance(expected, type) else [bit for bit in FOUND_BY_A_SCAN if expected[0] & bit])
     assert set(seen) == {"error", *FOUND_BY_A_SCAN}
 
@@ -84,8 +86,8 @@ def test_a_scan_finds_what_an_independent_reader_finds(seed):
 @pytest.mark.parametrize(("records", "headers"), [(1001, 0), (1, 1000), (100, 10)])
 def test_the_interpreted_scan_charges_the_budget_for_records_and_headers(records, headers, monkeypatch):
     monkeypatch.setattr(FINDER, "obstacle", "there is no compiler")
-    scan = runpy.run_path(SOURCE.__file__)["scan"]
-    builder = BatchBuilder()
+    monkeypatch.setattr(SOURCE, "_STEP_COST", runpy.run_path(SOURCE.__file__)["_STEP_COST"])
+    scan, builder = SOURCE.scan, BatchBuilder()
     for _ in range(records):
         builder.append(NOW, None, None, [("", None)] * headers)
     data = builder.build()
