@@ -13,6 +13,9 @@ A plan that `can_wait` elects only what has drained and is still paused, and def
 to the leaders, and has a `LIMIT_MS` of its own, so it pauses nothing beside a broker that is stalled or still busy.
 
 Nothing is stored, and the event thread never waits. Only the event thread calls this module.
+
+The changes travel in a tagged LeaderAndIsr request without partitions. The leader responds at once, because a
+failure's election may be queued behind that request, and reports later in a tagged AlterPartition request.
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """Voids the partition states of a ZooKeeper that has gone back to a backup. Event thread only.
 
 A voided partition has no leader until its replicas have been compared (`controller/elections/eligibility.py`).
+
+A restore takes leader epochs back, and a recreated topic reuses them, so truncation by epochs cannot tell two such
+logs apart. A state is therefore voided if a broker's data is newer than it. Its leader epoch then rises by 1,000.
 """
 
 from __future__ import annotations

@@ -2,6 +2,22 @@
 
 `hatch_build.py` compiles all of them into one library in this folder, and lists them in a manifest. The library has no
 module's name, so Python finds it only through `FINDER`. A process thus runs all loops compiled, or none.
+
+Indexes are checked in both forms. Whoever writes a loop must allow for these differences of the compiled form:
+
+- A typed integer wraps around, and an argument that does not fit raises OverflowError. Check a length before you add
+  to it, and mask a hash.
+- A byte or a literal is shifted as an `int` of 32 bits. Assign it to a `uint64_t` first, and never shift by 64 or
+  more.
+- A signed number is compared with an unsigned one as unsigned. Keep positions and lengths in `Py_ssize_t`.
+- A negative index counts from the end, as in Python. Refuse a negative position, because the check of bounds does
+  not.
+- A `cdef` function or attribute is invisible to Python, and a test cannot patch a call within the module. Use
+  `cpdef` or `readonly` for what Python needs.
+- A typed buffer must be contiguous and of its declared format. Cast other buffers with `memoryview(...).cast("B")`.
+- A loop holds the interpreter lock until it calls interpreted code. Call `let_others_run` of `log/records/slices.py`
+  about once a millisecond.
+- Recursion uses the C stack, and overflowing that ends the process. Count the depth, and refuse deep input.
 """
 
 from __future__ import annotations

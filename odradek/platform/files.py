@@ -3,6 +3,16 @@
 A module that opens, renames or deletes files that others use does it through `fs`, and locks them through `locks`.
 These offer the names in `windows/fs.py` and `windows/locks.py`. On Windows, a call of `fs` waits for as long as another
 holder of the file refuses it, unless it is within `waiting_at_most`. On POSIX, the calls are those of `os` and `fcntl`.
+
+Code that uses a log's files follows these rules for the sake of Windows:
+
+- Windows refuses to rename a folder that has an open file. So responses hold bytes, indexes are not mapped, and a
+  log closes its files before the rename.
+- A call may wait for a holder, so make it without the log's locks. Within `waiting_at_most` it raises `HeldError`
+  instead, which fails no log directory.
+- `fs.replace` is atomic, and so waits for a target that is open. `fs.rename` deletes such a target first.
+- A log directory's path is literal (`windows/paths.py`), which allows every topic name. Join names to it with
+  `os.sep`, never with a slash.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The table of targets. Each tolerated difference has its reason here; values that both sides accept must be equal."""
+"""The table of targets. Each tolerated difference has its reason here; values that both sides accept must be equal.
+
+`requests`, `responses` and `payloads` also compare each message's flat rows with its objects, including the text of
+an error.
+"""
 
 from functools import partial
 
