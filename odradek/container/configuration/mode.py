@@ -1,5 +1,9 @@
 """Where the cluster's metadata is: in an external ZooKeeper, or in the embedded one, which also replaces a single
-KRaft node."""
+KRaft node.
+
+Without `zookeeper.connect`, other ZooKeeper settings are rejected, and so are the logs of a cluster that had an
+external ZooKeeper.
+"""
 
 from __future__ import annotations
 
