@@ -19,10 +19,18 @@ _WITH_EFFECT = {
     Taken.DIFFERENT: "Different from the connector",
     Taken.HONOURED: "As in the connector",
 }
-_WITHOUT_EFFECT = {
-    Taken.NEEDLESS: "Accepted without effect",
-    Taken.IGNORED: "Ignored with a warning",
-    Taken.REFUSED: "Refused",
+_DESCRIBED = {
+    "kafka.bootstrap.servers",
+    "kafka.buffer.memory",
+    "kafka.delivery.timeout.ms",
+    "kafka.enable.idempotence",
+    "kafka.sasl.login.callback.handler.class",
+    "kafka.ssl.cipher.suites",
+}
+"""The settings of Kafka's clients whose descriptions say more than Kafka's documentation does."""
+_EXPLAINED_AT_RUN_TIME = {
+    Taken.IGNORED: ("Ignored with a warning", "The warning gives the reason."),
+    Taken.REFUSED: ("Refused", "The error says what to do instead."),
 }
 
 
@@ -30,17 +38,34 @@ def markdown() -> str:
     """The table as a page."""
     parts = [_HEAD]
     for taken, heading in _WITH_EFFECT.items():
-        rows = [(f"`{each.name}`", _where(each), _default(each), each.why) for each in TABLE if each.taken is taken]
+        options = [each for each in TABLE if each.taken is taken and not _is_kafkas(each)]
+        rows = [(_name(each), _where(each), _default(each), each.why) for each in options]
         parts.append(_section(heading, ("Option", "Applies to", "Default", "Description"), rows))
-    for taken, heading in _WITHOUT_EFFECT.items():
-        reasons: dict[tuple[str, str], list[str]] = {}
+    kafkas = [(_name(each), _where(each), _default(each)) for each in TABLE if _is_kafkas(each)]
+    parts.append(_section("As in Kafka's Java clients", ("Option", "Applies to", "Default"), kafkas))
+    reasons: dict[tuple[str, str], list[str]] = {}
+    for each in TABLE:
+        if each.taken is Taken.NEEDLESS:
+            reasons.setdefault((_where(each), each.why), []).append(_name(each))
+    grouped = [(", ".join(names), *reason) for reason, names in reasons.items()]
+    parts.append(_section("Accepted without effect", ("Options", "Applies to", "Reason"), grouped))
+    for taken, (heading, text) in _EXPLAINED_AT_RUN_TIME.items():
+        places: dict[str, list[str]] = {}
         for each in TABLE:
             if each.taken is taken:
-                name = f"any other `{each.name}`" if each.name.endswith("*") else f"`{each.name}`"
-                reasons.setdefault((_where(each), each.why), []).append(name)
-        grouped = [(", ".join(names), *reason) for reason, names in reasons.items()]
-        parts.append(_section(heading, ("Options", "Applies to", "Reason"), grouped))
+                places.setdefault(_where(each), []).append(_name(each))
+        listed = [(", ".join(names), where) for where, names in places.items()]
+        parts.append(_section(heading, ("Options", "Applies to"), listed, f"{text}\n\n"))
     return "\n".join(parts)
+
+
+def _is_kafkas(option: Option) -> bool:
+    """Whether Kafka's documentation describes the option, so that the page needs only its name and default."""
+    return option.taken is Taken.HONOURED and option.name.startswith("kafka.") and option.name not in _DESCRIBED
+
+
+def _name(option: Option) -> str:
+    return f"any other `{option.name}`" if option.name.endswith("*") else f"`{option.name}`"
 
 
 def _where(option: Option) -> str:
@@ -52,6 +77,6 @@ def _default(option: Option) -> str:
     return option.ours if is_same else f"{option.ours} (connector: {option.connector})"
 
 
-def _section(heading: str, columns: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:
+def _section(heading: str, columns: tuple[str, ...], rows: Iterable[tuple[str, ...]], introduction: str = "") -> str:
     head, *body = (f"| {' | '.join(row)} |\n" for row in (columns, *rows))
-    return f"## {heading}\n\n{head}{'|---' * len(columns)}|\n{''.join(body)}"
+    return f"## {heading}\n\n{introduction}{head}{'|---' * len(columns)}|\n{''.join(body)}"
