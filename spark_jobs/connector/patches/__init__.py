@@ -1,1 +1,5 @@
-"""Corrections to PySpark's own classes in a user's driver."""
+"""Corrections to PySpark's own classes in a user's driver.
+
+If a managed platform has changed a function, its patch turns itself off, and one warning says what the user then has
+to do.
+"""

@@ -1,6 +1,8 @@
 """The compatibility levels of an archive's subjects, as the job last saw them.
 
 Each subject has the level that applies to it. A context's default is under its prefix, which may be empty.
+
+A restore gives new subjects their levels, and an empty registry the default level too.
 """
 
 from __future__ import annotations

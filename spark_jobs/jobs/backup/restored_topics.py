@@ -1,4 +1,8 @@
-"""Checks and creates the topics that a restore writes to."""
+"""Checks and creates the topics that a restore writes to.
+
+A new topic has unlimited retention until it gets its settings. A topic that already has archived records is refused,
+unless `--where`, `--to`, `--no-verify` or `--records-only` is set.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""A Delta Lake or Iceberg table: creation, new columns, and commits that carry their offsets."""
+"""A Delta Lake or Iceberg table: creation, new columns, and commits that carry their offsets.
+
+Delta Lake's column mapping and `timestampNtz`, which some readers lack, are enabled only if a field's name or type
+needs them. pyiceberg 0.12 reads a null array of structs as an empty one.
+"""
 
 from __future__ import annotations
 

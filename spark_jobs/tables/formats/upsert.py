@@ -1,4 +1,7 @@
-"""Applies a micro-batch to a table that has one row for each key, in one MERGE."""
+"""Applies a micro-batch to a table that has one row for each key, in one MERGE.
+
+Delta Lake rejects upserts with a backtick in a top-level column's name.
+"""
 
 from __future__ import annotations
 

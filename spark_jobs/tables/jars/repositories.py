@@ -1,4 +1,8 @@
-"""The Maven repositories that jars come from, and their logins. No message of this module contains a password."""
+"""The Maven repositories that jars come from, and their logins. No message of this module contains a password.
+
+A job tries `spark.jars.repositories`, and then `ODRADEK_MAVEN_REPOSITORY`, or else the mirror in Maven's
+`settings.xml`, or else Maven Central. A password belongs in the variable, because other users can see `--conf`.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
 """What a table knows about the keys of each topic, and the records that contradict it. Spark is not involved.
 
 A row is found by its key's fields. If those change, later records would miss their rows and add others.
+
+Once a topic has had keys of 100 forms, it is no longer checked.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 They are Parquet files that are written before a commit and never changed. The commit's state names them, so they follow
 the table through crashes and rollbacks.
+
+If a file is missing, the job stops. One run with `--migrate` continues without it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""What the earlier versions of a subject say about one place in a record."""
+"""What the earlier versions of a subject say about one place in a record.
+
+A call is refused if a dropped field returns on which the earlier versions disagree.
+"""
 
 from __future__ import annotations
 
