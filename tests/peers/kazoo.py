@@ -1,7 +1,7 @@
 """``python -m tests.peers.kazoo``: kazoo's own test suite on the embedded ZooKeeper and on a real one.
 
 It takes the source distribution of the installed kazoo from PyPI, runs its tests on one server of each kind and prints
-which ended otherwise on the two. Exit code 1 when a test ended otherwise that docs/operations/zookeeper.md does
+which ended otherwise on the two. Exit code 1 when a test ended otherwise that `DIFFERENT` does
 not name. Further arguments go to pytest: ``-k lock``. Several minutes; not a part of ``make test``.
 """
 
@@ -22,7 +22,6 @@ from tests.peers.sources import needed, source_distribution
 from tests.support.paths import ROOT
 
 # They restart the server and give the client 5 s to be back: not always enough for a JVM.
-# docs/operations/zookeeper.md names them.
 DIFFERENT = {
     "kazoo.tests.test_client.TestClient.test_request_queuing_session_expired",
     "kazoo.tests.test_client.TestClient.test_request_queuing_session_recovered",
