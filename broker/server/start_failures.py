@@ -2,6 +2,11 @@
 
 Only what is wrong around the broker is explained. For anything else there is no explanation, and the log shows where
 it happened.
+
+Under a service manager, the exit code is 2 if an operator has to act. A setting is invalid, names a file that cannot
+be read, or conflicts with the cluster's features, or a port is privileged or set twice. Or the log directories
+belong to another broker, machine or cluster, are in KRaft format, overlap, are files, or have foreign content.
+Everything else gives 1, including a failed login to ZooKeeper, which an election can cause.
 """
 
 from __future__ import annotations

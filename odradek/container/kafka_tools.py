@@ -1,6 +1,9 @@
 """Runs one of Kafka's shell tools as a command of `odradek`.
 
 Each tool's function has the behaviour that renaming its flags cannot give, such as the console consumer's format.
+
+In a broker's container, `localhost:9092` may be a listener for the host, through which the container cannot reach
+the other brokers. The tools then use the inter-broker listener instead, if both are PLAINTEXT.
 """
 
 from __future__ import annotations

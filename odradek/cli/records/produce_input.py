@@ -1,4 +1,8 @@
-"""The input of ``odradek produce``: lines as they arrive, and the records that they stand for."""
+"""The input of ``odradek produce``: lines as they arrive, and the records that they stand for.
+
+With a value schema and no `--key-separator`, a record is a JSON value instead of a line. JSON may also be in UTF-16,
+and `--input json-values` stores each value as its text on one line.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Protobuf schemas, given as ``.proto`` text or as a descriptor in base64, and always printed as text."""
+"""Protobuf schemas, given as ``.proto`` text or as a descriptor in base64, and always printed as text.
+
+The registry accepts some text that `protoc` rejects, such as a message with `option map_entry = true`, an undefined
+option, a type whose import is missing, or an enum that does not begin with 0. Most such text is stored as it was
+sent, and is not normalized.
+"""
 
 from __future__ import annotations
 

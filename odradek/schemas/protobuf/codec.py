@@ -1,4 +1,8 @@
-"""Protobuf payloads to and from Protobuf's own JSON mapping, with the field names of the schema."""
+"""Protobuf payloads to and from Protobuf's own JSON mapping, with the field names of the schema.
+
+Python's serializer counts maps in a record's message indexes, and Java's does not. Odradek writes as Java does, and
+tries that first when it reads.
+"""
 
 from __future__ import annotations
 
