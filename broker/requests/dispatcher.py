@@ -36,7 +36,7 @@ logger = logging.getLogger("broker.requests.dispatcher")
 
 CallFactory = Callable[[Request, Any, BrokerContext], Call[Any]]
 
-_FETCH, _API_VERSIONS = 1, 18
+_PRODUCE, _FETCH, _API_VERSIONS = 0, 1, 18
 
 
 class Dispatcher:
@@ -96,6 +96,7 @@ class Dispatcher:
                     self._serve(call, handler)
         if group:
             for request, cause in handler.handle(broker, group, budget):
+                _end_pass(request, len(group))
                 if cause is TOO_COSTLY:
                     costly.append(request)
                 else:
@@ -159,6 +160,14 @@ class Dispatcher:
                 reason = unserved(header, served)
             logger.error("connection %s: %s", connection.id, reason)
         request.close_connection()
+
+
+def _end_pass(request: Request, group_size: int) -> None:
+    """A Produce request keeps its checked batches, so its share of the turn counts. Its group is the turn's first."""
+    if request.dequeued_ns:
+        request.end_pass()
+    elif request.header.api_key == _PRODUCE:
+        request.used_ns = (request.responder.now_ns() - request.received_ns) // group_size
 
 
 def noted_call(request: Request, message: Any, broker: BrokerContext) -> Call[Any]:

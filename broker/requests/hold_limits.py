@@ -118,7 +118,6 @@ class Held:
     goes_stale: bool = False
     """It must not take effect once its connection has closed, since its client may have sent newer requests."""
     sender: Hashable = None
-    used_ns: int = 0
     holds_left: int = _MAX_HOLDS
 
 
@@ -132,7 +131,6 @@ def resumes(request: Request) -> bool:
     if request.held.goes_stale and request.is_gone:
         request.respond(None)
         return False
-    request.dequeued_ns -= request.held.used_ns  # for the request quota
     return True
 
 
@@ -195,8 +193,6 @@ class Holds:
             return None
         held.holds_left -= not is_contested
         held.memo, held.goes_stale, held.sender, request.held = memo, goes_stale, sender, held
-        if request.dequeued_ns:
-            held.used_ns = max(0, (request.local_done_ns or request.responder.now_ns()) - request.dequeued_ns)
         return wait
 
     def wake(self, key: Hashable) -> None:

@@ -96,9 +96,9 @@ class QuotaCall(Call[Any]):
         if not self._quotas.request.is_active:
             return 0
         raw = self.raw
-        end = raw.local_done_ns if raw.local_done_ns > raw.dequeued_ns else raw.responder.now_ns()
-        used = (end - raw.dequeued_ns) * _PERCENT_OF_A_NANOSECOND if raw.dequeued_ns else 0.0
-        return self._quotas.request.record(self._user, self._client, used)
+        began = raw.dequeued_ns or raw.received_ns  # a group is served in the turn that reads it
+        end = raw.local_done_ns if raw.local_done_ns > began else raw.responder.now_ns()
+        return self._quotas.request.record(self._user, self._client, (end - began) * _PERCENT_OF_A_NANOSECOND)
 
     def _wait_for(self, waits: list[tuple[int, ClientQuota]]) -> None:
         delay, quota = max(waits, key=lambda wait: wait[0])

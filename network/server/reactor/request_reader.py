@@ -340,8 +340,7 @@ class RequestReader(Admission):
         if group is None or request.handler is not None:
             self._run_alone(request)
             return
-        if request.dequeued_ns or request.held is not None:  # a quota must not count the wait
-            request.dequeued_ns = self._now()
+        request.begin_pass(self._now())
         group.append(request)
         self._end_turn()
 

@@ -25,7 +25,7 @@ _STUCK_NS = 1_000_000_000
 
 def run_request(request: Request, handler: Handler, now_ns: int) -> None:
     """Run `handler` on the calling thread and note the times. An exception closes the connection, nothing else."""
-    request.dequeued_ns = now_ns
+    request.begin_pass(now_ns)
     try:
         (request.handler or handler)(request)
     except BaseException:  # what a plug-in raises may be SystemExit, which would end the thread

@@ -72,6 +72,9 @@ class Request:
     Times are monotonic nanoseconds, 0 until the station is reached: `received_ns` (read in full), `dequeued_ns`
     (taken by a handler), `local_done_ns` (handler returned), `response_ready_ns` (the handler has answered),
     `response_dequeued_ns` (taken by the processor). `throttle_time_ms` is the quota delay, for metrics.
+
+    A request may pass through its handler several times. `dequeued_ns` is then earlier by `used_ns`, the time of the
+    passes before, so that quotas and metrics count them all, and none of the waits between them.
     """
 
     __slots__ = (
@@ -100,10 +103,13 @@ class Request:
         "size",
         "spec",
         "throttle_time_ms",
+        "used_ns",
     )
 
     shown: Any
     """For the request log, once the body is dropped."""
+    _pool: MemoryPool | None
+    """Set only with `pooled`."""
 
     def __init__(
         self,
@@ -124,13 +130,13 @@ class Request:
         self.connection = connection
         self.responder = responder
         self.link = link
-        self._pool: MemoryPool | None = None
         self.pooled = 0
         """Bytes that the body occupies in the memory pool."""
         self.size = len(frame)
         self.received_ns = received_ns
         self.dequeued_ns = 0
         self.local_done_ns = 0
+        self.used_ns = 0
         self.response_ready_ns = 0
         self.response_dequeued_ns = 0
         self.throttle_time_ms = 0
@@ -171,10 +177,18 @@ class Request:
     def release_buffer(self) -> None:
         """Give the body's bytes back to the memory pool. Idempotent; called when the handler has returned, so what a
         handler keeps for later must not lean on the body's bytes."""
-        pooled, pool = self.pooled, self._pool
-        if pooled and pool is not None:
+        if (pooled := self.pooled) and (pool := self._pool) is not None:
             self.pooled = 0
             pool.release(pooled)
+
+    def begin_pass(self, now_ns: int) -> None:
+        """A handler takes it. The first pass in a group does without this."""
+        self.dequeued_ns, self.local_done_ns = now_ns - self.used_ns, 0
+
+    def end_pass(self) -> None:
+        """Its handler has left it unfinished."""
+        if self.dequeued_ns:
+            self.used_ns = max(0, (self.local_done_ns or self.responder.now_ns()) - self.dequeued_ns)
 
     def drop_body(self, parsed: Any, shown: Any) -> None:
         """Free the bytes of a request that has taken effect, and keep only these."""
@@ -250,6 +264,8 @@ class Request:
 
     def dispatch_again(self) -> None:
         """Have the request served again: in the next group of its API, unless it has a `handler`."""
+        if self.handler is not None:  # it ran alone, so `local_done_ns` says when its wait began
+            self.end_pass()
         self.local_done_ns = 0
         self.responder.dispatch_again(self)
 

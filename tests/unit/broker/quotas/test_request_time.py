@@ -1,0 +1,126 @@
+"""A request's quota and its local time count each pass through its handler, and no wait between them."""
+
+import threading
+
+import pytest
+
+from benchmarks import request_path
+from odradek.broker.api import produce
+from odradek.broker.requests.produce import conversion
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.server.requests.handler_pool import run_request
+from odradek.network.server.requests.metrics import parts_ns
+from odradek.timer.clock import ManualClock
+from tests.support.polling import eventually
+from tests.support.wire import batch, fresh_name, produce_request
+from tests.unit.broker.requests.driven import driven_broker
+from tests.unit.broker.requests.produce.producing import create_topic, empty_records
+
+MS = 1_000_000
+CHECK_MS, CONVERSION_MS, WAIT_MS = 10, 300, 5_000
+CLOCK = ManualClock(start_ms=1)
+
+
+@pytest.fixture(scope="module")
+def broker(tmp_path_factory):
+    with driven_broker(tmp_path_factory.mktemp("times")) as running:
+        running.context.quotas.on_client("client", {"request_percentage": "1e9"})
+        yield running
+
+
+class Timed:
+    """One Produce request. Only its checks and its waits take time, and the test's thread is the handler pool."""
+
+    def __init__(self, broker, monkeypatch):
+        self.broker, self.topic = broker, fresh_name()
+        create_topic(broker, self.topic)
+        monkeypatch.setattr(request_path, "CLOCK", CLOCK)
+        monkeypatch.setattr(broker, "reader", request_path.DrivenConnection(broker.server))
+        self.client, self.queued, self.charged_ms = broker.client(), [], []
+        admit = produce.admit
+
+        def slow_admit(*arguments):
+            self.request = arguments[-1]
+            CLOCK.advance(CHECK_MS)
+            return admit(*arguments)
+
+        def record(user, client, percent):
+            self.charged_ms.append(round(percent * 10))
+            return 0
+
+        monkeypatch.setattr(produce, "admit", slow_admit)
+        monkeypatch.setattr(broker.context.quotas.request, "record", record)
+        monkeypatch.setattr(
+            broker.server.socket_server.request_channel, "put", lambda request: not self.queued.append(request)
+        )
+
+    def send(self, records):
+        self.client.send(produce_request(self.topic, records), 11)
+        self.broker.turn(self.client)
+
+    def serve_in_pool(self):
+        eventually(lambda: self.broker.reader.deliver() or self.queued, "the request in the channel")
+        CLOCK.advance(WAIT_MS)
+        run_request(self.queued.pop(), self.broker.server.dispatcher.handle, CLOCK.monotonic_ns())
+
+    def outcome(self):
+        """The error, the milliseconds that the quota was charged, and the local ones of the metrics."""
+        error = self.client.response().responses[0].partition_responses[0].error_code
+        (charged_ms,) = self.charged_ms
+        return error, charged_ms, parts_ns(self.request, CLOCK.monotonic_ns(), MS)[1]
+
+
+@pytest.fixture
+def timed(broker, monkeypatch):
+    return Timed(broker, monkeypatch)
+
+
+def test_a_request_that_fails_on_the_event_loop_counts(timed, monkeypatch):
+    def refuse(*_):
+        raise ApiError(ErrorCode.INVALID_REQUEST)
+
+    monkeypatch.setattr(produce, "wait_for_partitions", refuse)
+    timed.topic = "unknown"
+    timed.send(batch([b"v"]))
+    assert timed.outcome() == (ErrorCode.INVALID_REQUEST, CHECK_MS, CHECK_MS)
+
+
+def test_a_conversion_in_the_pool_counts_with_the_passes_around_it(timed, monkeypatch):
+    check_batch = conversion.check_batch
+    monkeypatch.setattr(timed.broker.context, "up_conversions", None)
+    monkeypatch.setattr(conversion, "check_batch", lambda *given: CLOCK.advance(CONVERSION_MS) or check_batch(*given))
+    timed.send(empty_records(50_000))
+    timed.serve_in_pool()
+    timed.serve_in_pool()
+    assert timed.outcome() == (0, *[3 * CHECK_MS + CONVERSION_MS] * 2)
+
+
+def test_the_wait_for_the_conversion_queue_does_not_count(timed, monkeypatch):
+    check_batch, proceed = conversion.check_batch, threading.Event()
+    monkeypatch.setattr(timed.broker.context.up_conversions, "up_convert", lambda *_: None)
+    monkeypatch.setattr(conversion, "check_batch", lambda *given: proceed.wait(30) and check_batch(*given))
+    timed.send(empty_records(50_000))
+    timed.serve_in_pool()
+    CLOCK.advance(WAIT_MS)
+    proceed.set()
+    timed.serve_in_pool()
+    assert timed.outcome() == (0, 3 * CHECK_MS, 3 * CHECK_MS)
+
+
+class Cause:
+    def park(self, request):
+        self.end = request.dispatch_again
+
+
+@pytest.mark.parametrize("waits", [1, 2])
+def test_the_passes_on_the_event_loop_count_without_the_waits_between_them(timed, monkeypatch, waits):
+    cause = Cause()
+    causes = iter([cause] * waits)
+    monkeypatch.setattr(produce, "wait_for_partitions", lambda *_: next(causes, None))
+    timed.topic = "unknown"
+    timed.send(batch([b"v"]))
+    for _ in range(waits):
+        CLOCK.advance(WAIT_MS)
+        cause.end()
+        timed.broker.reader.deliver()
+    assert timed.outcome() == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, *[(waits + 1) * CHECK_MS] * 2)
