@@ -131,6 +131,8 @@ def _in_one_version(key: bytes) -> bytes:
 class _Pass:
     def __init__(self) -> None:
         self._last: _Written = {}
+        """Of the scans that `_headers` has. It supersedes `_earlier`, whose values are joined with their headers."""
+        self._earlier: _Written = {}
         self._run = _Run()
         self._headers = RecentHeaders()
         self.open: dict[int, _Values] = {}
@@ -177,8 +179,9 @@ class _Pass:
         self._end_run()
         joined, self._headers = self._headers.joined, RecentHeaders()
         for key, (batch_offset, offset, value) in paced(self._last.items()):
-            if key.startswith(_OFFSET_KEY) and (with_id := joined(batch_offset, key, value)) is not value:
-                self._last[key] = batch_offset, offset, with_id
+            with_id = joined(batch_offset, key, value) if key.startswith(_OFFSET_KEY) else value
+            self._earlier[key] = batch_offset, offset, with_id
+        self._last = {}
         for written in self.open.values():
             for key, (batch_offset, value) in written.items():
                 written[key] = batch_offset, joined(batch_offset, key, value)
@@ -188,7 +191,7 @@ class _Pass:
         written = self.open.pop(producer_id, {})
         if _control_type(marker_key) is ControlType.COMMIT:
             for key, (offset, value) in written.items():
-                current = self._last.get(key)
+                current = self._last.get(key) or self._earlier.get(key)
                 if current is None or current[0] < offset:
                     self._last[key] = (offset, offset, value)
 
@@ -202,7 +205,7 @@ class _Pass:
             for stored, found in zip(_STORED_TYPES, groups, strict=True)
             for version in stored.key_versions
         }
-        for key, (batch_offset, offset, value) in paced(self._last.items()):
+        for key, (batch_offset, offset, value) in paced(self._earlier.items()):
             if (prefix := key[:2]) == _OFFSET_KEY:
                 offsets[key] = (batch_offset, value)
             elif prefix in by_prefix:

@@ -6,14 +6,14 @@ Kafka and earlier releases ignore the header, and compaction keeps it.
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Sequence
 from typing import Final
 
 from odradek.broker.coordinators.groups.group_offsets import OffsetAndMetadata
 from odradek.broker.coordinators.groups.records.values import TOPIC_ID_VERSION, decode_offset_value
-from odradek.log.records.batch import RecordBatch
+from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, RecordBatch
 from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT
-from odradek.log.records.record import iter_records
+from odradek.log.records.core import Reader
+from odradek.log.records.record import reader_of
 from odradek.log.records.scan.bulk import Scan
 from odradek.network.protocol.uuids import ZERO_UUID
 
@@ -40,34 +40,47 @@ def decode_joined(value: bytes) -> OffsetAndMetadata:
     return OffsetAndMetadata._make((*decode_offset_value(value[18:])[:-1], value[2:18]))
 
 
+class _Batches:
+    """Of one scan. Those that are not compressed share a reader, since opening one costs more than a record."""
+
+    def __init__(self, found: Scan) -> None:
+        self._data, self._reader = found.data, Reader(found.data)
+        self._columns = found.first_offsets, found.positions, found.starts, found.attributes
+
+    def records_at(self, batch_offset: int) -> Reader:
+        firsts, positions, starts, attributes = self._columns
+        at = bisect_right(firsts, batch_offset) - 1
+        if attributes[at] & CODEC_MASK:
+            return reader_of(RecordBatch(self._data, positions[at]), STORED_DECOMPRESSION_LIMIT)
+        self._reader.begin(positions[at] + HEADER_SIZE, positions[at + 1], starts[at + 1] - starts[at])
+        return self._reader
+
+
 class RecentHeaders:
     """Keeps the batches of some scans, which skip headers, so that only those of the last commits are read."""
 
     def __init__(self) -> None:
         self.scans = 0
         self._firsts: list[int] = []
-        self._batches: list[tuple[memoryview, Sequence[int], Sequence[int]]] = []
+        self._batches: list[_Batches] = []
         self._ids: dict[int, dict[bytes | None, bytes]] = {}
 
     def add(self, found: Scan) -> None:
         self.scans += 1
         if not found.is_legacy:
             self._firsts.append(found.first_offsets[0])
-            self._batches.append((found.data, found.first_offsets, found.positions))
+            self._batches.append(_Batches(found))
 
     def joined(self, batch_offset: int, key: bytes, value: bytes | None) -> bytes | None:
         """The value, with the id from its record's header if that is in these scans."""
         if value is None or value.startswith(_WITH_FIELD) or not (index := bisect_right(self._firsts, batch_offset)):
             return value
         if (ids := self._ids.get(batch_offset)) is None:
-            data, firsts, positions = self._batches[index - 1]
-            batch = RecordBatch(data, positions[bisect_right(firsts, batch_offset) - 1])
-            ids = {
-                record.key: _JOINED + content
-                for record in iter_records(batch, STORED_DECOMPRESSION_LIMIT)
-                for name, content in record.headers
-                if name == _NAME and content is not None and len(content) == len(ZERO_UUID)
-            }
-            if batch.record_count > 1:
+            ids, reader = {}, self._batches[index - 1].records_at(batch_offset)
+            while reader.next():
+                for name, content in reader.headers():
+                    if name == _NAME and content is not None and len(content) == len(ZERO_UUID):
+                        ids[reader.key()] = _JOINED + content
+            if reader.count > 1:
                 self._ids[batch_offset] = ids
         return ids.get(key, b"") + value
