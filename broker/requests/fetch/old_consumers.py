@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Sequence
+from contextlib import suppress
 from copy import copy
 from dataclasses import dataclass
 from typing import Any, Final
@@ -30,6 +31,7 @@ FIRST_VERSION_WITH_ZSTD: Final = 10
 _ALLOW_CONVERSION: Final = "set message.downconversion.enable=true on the topic"
 _REFUSED_PAUSE_MS: Final = 100
 """A consumer without its records would ask at once, again and again."""
+_READ_ERRORS: Final = (LogError, EOFError, OSError)
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,7 +138,7 @@ class OldResponses(Responses):
                     self._report(request, tp, _ALLOW_CONVERSION)
                 return
             converted = convert(result.records, self._magic, each.first_offset)
-        except (LogError, EOFError) as error:
+        except _READ_ERRORS as error:
             code, _ = error_of(error)
             if code is ErrorCode.UNKNOWN_SERVER_ERROR:
                 logger.error("%s: records cannot be converted for an old consumer: %s", tp, error)
@@ -161,11 +163,13 @@ class OldResponses(Responses):
 
 
 def _begins_too_new(records: LogFileRange | MemoryRange, magic: int) -> bool:
+    """False also if that cannot be read: the conversion reads all of the records, and fails only their partition."""
+    first = b""
     if isinstance(records, MemoryRange):
         first = records.read_at(MAGIC_OFFSET, 1)
-    else:
-        at = records.position + MAGIC_OFFSET
-        first = read_at(records.fd, 1, at) if records.size > MAGIC_OFFSET else b""
+    elif records.size > MAGIC_OFFSET:
+        with suppress(*_READ_ERRORS):
+            first = read_at(records.fd, 1, records.position + MAGIC_OFFSET)
     return bool(first) and first[0] > magic
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Callable
 from pathlib import Path
@@ -28,6 +29,7 @@ from odradek.network.protocol.header import RequestHeader
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
 from odradek.network.server.requests.connection_info import ConnectionInfo
 from odradek.network.server.requests.request import Request
+from odradek.platform.files import fs
 from odradek.timer.clock import ManualClock
 from tests.support.batches import build_batch
 
@@ -236,3 +238,23 @@ def test_of_a_topic_without_conversion_the_first_format_says_enough(
     assert [answer.error_code for answer in fetched.answers] == [ErrorCode.UNSUPPORTED_VERSION] * 2
     assert fetched.too_old == ["t", "t"]
     assert fetched.held == 0
+
+
+@pytest.mark.parametrize("is_allowed", [True, False])
+@pytest.mark.parametrize(
+    ("number", "code"), [(errno.EIO, ErrorCode.CORRUPT_MESSAGE), (errno.ESTALE, ErrorCode.UNKNOWN_SERVER_ERROR)]
+)
+def test_a_read_error_fails_only_its_partition(
+    path: Path, monkeypatch: pytest.MonkeyPatch, is_allowed: bool, number: int, code: ErrorCode
+) -> None:
+    fetched, pread = Fetched(path, OLD, run_at_once, message_downconversion_enable=is_allowed), fs.pread
+
+    def fail_first(fd: int, size: int, position: int) -> bytes:
+        if fd == fetched.first_fd:
+            raise OSError(number, os.strerror(number))
+        return pread(fd, size, position)
+
+    monkeypatch.setattr(fs, "pread", fail_first)
+    fetched.ask()
+    assert [(answer.error_code, answer.records) for answer in fetched.answers] == [(code, b""), (0, OLD)]
+    assert fetched.too_old == []
