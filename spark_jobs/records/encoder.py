@@ -110,10 +110,11 @@ class Columns:
 def encode_batches(columns: Columns, rows: Int64s, limit: int, codec: int) -> Iterator[Batch]:
     """The rows, in order, as batches of at most ``limit`` bytes before compression. A larger record is alone in one."""
     left = rows.data
-    writer = Writer(np.empty(columns.rows.room(left), np.uint8).data)
+    room = columns.rows.room(left)
+    writer = Writer(np.empty(room, np.uint8).data)
     while len(left):
         start = writer.reserve(HEADER_SIZE)
-        count, base_timestamp, max_timestamp = columns.rows.fill(writer, left, start + limit)
+        count, base_timestamp, max_timestamp = columns.rows.fill(writer, left, min(start + limit, room))
         data = writer.view()[start:]  # an uncompressed batch is sent from where it was written
         if codec != Codec.NONE:
             data, writer.size = packed(data[HEADER_SIZE:], codec), start

@@ -81,7 +81,7 @@ def scan(data: Buffer, offsets: range, depth: int) -> Scan:
     Raises CorruptRecordError if the first batch is damaged or misplaced, and what reading the records raises.
     """
     view, most = memoryview(data), SCAN_BYTES if depth else _HEADER_SCAN_BYTES
-    chunk, low, high = Chunk(view), max(offsets.start, 0), min(offsets.stop, MAX_INT64)
+    chunk, low, high = Chunk(view), max(offsets.start, 0), offsets.stop
     head = peek(view) if len(view) > MAGIC_OFFSET and view[MAGIC_OFFSET] == 2 else None
     order = Order(0, len(view), max(most, head[1] if head else 0), low, low, high, high)
     order.follow(chunk, 2, False, None)
@@ -126,6 +126,8 @@ def _add_legacy(data: memoryview, offsets: range, depth: int, found: Columns) ->
             found.rows.put(number)
         found.heads.put(data[at : at + ATTRIBUTES_OFFSET])
         records = list(batch.iter_records(STORED_DECOMPRESSION_LIMIT)) if depth else []
+        if any(abs(record.offset) > MAX_INT64 for record in records):
+            raise InvalidRecordError(f"an offset in the message at offset {last} is too large")
         for offset, _, key, value, _, _ in records:
             found.add_record(offset, records[0].offset, key, value is None)
             found.values.append(value)

@@ -44,6 +44,9 @@ cdef class Order:
     cpdef int64_t follow(self, Chunk chunk, int min_magic, bint is_whole, epoch_at) except -1
 
 
+cdef int64_t _bounded(offset) except -2
+
+
 @cython.final
 cdef class Column:
     cdef object items

@@ -110,16 +110,18 @@ class Order:
     Each must end by the position `end`, begin at the offset `following` or later, and have its last offset from `low`
     to before `high`. The walk ends at a batch that begins at the position `until` or later, or reaches the offset
     `stop`. `whole_position` and `whole_offset` follow the last batch that lies wholly before `until`.
+
+    The offsets may be of any size, since they come from stored bytes.
     """
 
     def __init__(self, position: int, end: int, until: int, following: int, low: int, high: int, stop: int) -> None:
         self.start = self.position = self.whole_position = position
         self.end = end
         self.until = until
-        self.following = following
-        self.low = self.whole_offset = low
-        self.high = high
-        self.stop = stop
+        self.following = _bounded(following)
+        self.low = self.whole_offset = _bounded(low)
+        self.high = _bounded(high)
+        self.stop = _bounded(stop)
         self.epoch = -1
         self.count = 0
         self.has_gap = False
@@ -167,6 +169,11 @@ class Order:
         if self.following < min(self.stop, self.high):
             self.has_gap = True
         return 0
+
+
+def _bounded(offset: int) -> int:
+    """The nearest offset that fits 64 bits, also after a delta is subtracted."""
+    return max(-1, min(offset, _MAX_INT64))
 
 
 class Column:

@@ -136,3 +136,9 @@ def test_a_split_batch_keeps_records_and_sequences(codec: Codec) -> None:
     assert [part.count for part in parts] == [10, 11]
     batch.stamp(-1, -1, -1)
     assert [RecordBatch(part.data).base_sequence for part in batch.split()] == [-1, -1]
+
+
+@pytest.mark.parametrize("limit", [2**63 - 1, 2**70])
+def test_a_batch_size_of_any_magnitude_is_no_limit(limit: int) -> None:
+    columns = columns_of([(None, b"v", None, timestamp) for timestamp in (1, 2, 2**62)])
+    assert [batch.count for batch in encode_batches(columns, np.arange(3), limit, Codec.NONE)] == [2, 1]

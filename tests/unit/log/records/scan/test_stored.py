@@ -4,13 +4,18 @@ import random
 import struct
 from array import array
 from collections import Counter
+from contextlib import closing
+from functools import partial
 from itertools import pairwise
 
 import pytest
 
-from odradek.log.errors import CorruptRecordError
+from odradek.log.errors import CorruptRecordError, InvalidRecordError
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.checksum import crc32c
+from odradek.log.records.compression.codecs import Codec, compress
+from odradek.log.records.old_formats import encode_message
+from odradek.log.records.scan import bulk
 from odradek.log.segments import header_checks
 from odradek.log.segments.file_records import FileRecords
 from tests import sized
@@ -130,6 +135,36 @@ def test_a_read_is_checked_alike(tmp_path, monkeypatch, seed):
         file.close()
         verdicts[expected is CorruptRecordError] += 1
     assert min(verdicts[True], verdicts[False]) > 5
+
+
+@forms
+@pytest.mark.parametrize(
+    ("offsets", "stop", "expected"),
+    [
+        (range(MAX - 9, MAX + 9), MAX, MAX - 7),
+        (range(MAX - 9, MAX), MAX + 9, MAX - 7),
+        (range(MAX + 1, MAX + 9), MAX, CorruptRecordError),
+        (range(-MAX - 1), MAX, CorruptRecordError),
+        (range(-MAX - 9, MAX), MAX, MAX - 7),
+    ],
+)
+def test_a_read_is_checked_against_offsets_of_any_size(tmp_path, form, offsets, stop, expected):
+    stored = RecordBatch(bytearray(batch([b"a", b"b"])))
+    stored.assign(MAX - 9, 0)
+    (tmp_path / "0.log").write_bytes(stored.view)
+    file, size = FileRecords(str(tmp_path / "0.log")), len(stored.view)
+    with closing(file), using(form, header_checks):
+        check = partial(header_checks.check_batches, file.open(), range(size), offsets, stop, None, size)
+        assert outcome(lambda: check(checksums=True).whole_offset) == expected
+
+
+@forms
+@pytest.mark.parametrize("inner", [(MAX, 0), (-MAX, MAX)])
+def test_an_old_message_whose_offset_exceeds_64_bits_is_invalid(form, inner):
+    messages = b"".join(encode_message(1, offset, 0, b"k", b"v") for offset in inner)
+    wrapper = encode_message(1, 5, 0, None, compress(Codec.GZIP, messages), codec=Codec.GZIP)
+    with using(form, bulk), pytest.raises(InvalidRecordError):
+        bulk.scan(wrapper, range(MAX), bulk.KEYS)
 
 
 @forms
