@@ -306,7 +306,7 @@ def _set_newest(context: ssl.SSLContext, names: list[str]) -> None:
 def _as_file(data: bytes) -> Iterator[str]:
     """A path to read `data` at: OpenSSL is told of keys by files only. On Linux it never reaches a disk."""
     if hasattr(os, "memfd_create"):
-        descriptor = os.memfd_create("key", os.MFD_CLOEXEC)
+        descriptor = os.memfd_create("key")
         try:
             os.write(descriptor, data)
             yield f"/proc/self/fd/{descriptor}"
