@@ -4,8 +4,8 @@ from libc.stdint cimport int64_t
 cimport odradek.log.records.slices_in_c as slices
 from odradek.log.records.checked cimport CheckedBatch
 
-cdef int64_t _MAX_JOINED_BYTES, _MAX_BATCHES, _LOG_OVERHEAD, _NOT_AS_SENT, _TRANSACTIONAL, _CONTROL
-cdef object _MAX_INT64, _join
+cdef int64_t _MAX_JOINED_BYTES, _MAX_BATCHES, _LOG_OVERHEAD, _NOT_AS_SENT, _TRANSACTIONAL, _CONTROL, _MAX_INT64
+cdef object _join
 
 
 cdef class SharedWrite:

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from odradek.log.errors import LogError
 from odradek.log.records import slices, traits
 from odradek.log.records.batch import LOG_OVERHEAD
 
@@ -57,6 +58,8 @@ class SharedWrite:
         for sender, sent in batches:
             try:
                 batch = self.finish(sender, sent) if sent.traits & _NOT_AS_SENT else sent
+                if batch.last_offset_delta >= _MAX_INT64 - self.offset:
+                    raise LogError("no offset is left")
                 size, last_offset = len(batch.data), self.offset + batch.last_offset_delta
                 if not self._fits(batch, size, last_offset):
                     if self.batches:

@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from odradek.log.config import LogConfig
+from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.deletion.cuts import cut_tail
 from odradek.log.errors import StorageError
 from odradek.log.partition.follower_appends import append_unflushed
@@ -289,3 +289,13 @@ def test_the_work_for_a_batch_does_not_grow_with_the_number_of_writes(tmp_path):
     log = Harness(tmp_path, LogConfig(index_interval_bytes=0)).open()
     assert not log.config.shares_writes
     assert lookups(100) == 10 * lookups(10)
+
+
+def test_a_log_takes_no_offset_beyond_64_bits(tmp_path):
+    harness = Harness(tmp_path)
+    harness.partition_dir.mkdir()
+    (harness.partition_dir / f"{MAX_INT64 - 2:020}.log").touch()
+    log = harness.open()
+    run = append_run(log, [batch(b"a", b"b", b"c"), batch(b"a", b"b"), batch(b"c")], 0)
+    assert {sender: str(error) for sender, error in run.aside.items()} == dict.fromkeys((0, 2), "no offset is left")
+    assert (contents(log), log.log_end_offset) == ([(MAX_INT64 - 2, b"a"), (MAX_INT64 - 1, b"b")], MAX_INT64)
