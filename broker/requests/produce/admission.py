@@ -38,6 +38,8 @@ _ZSTD, _ZSTD_VERSION = 4, 7
 _TOPIC_IDS_VERSION: Final = 13
 _IS_ZSTD: Final = FIRST_CODEC << _ZSTD
 _LENGTH_AT: Final = 8
+_MAX_COPIED: Final = 4096
+"""The batches of a larger request are views of its frame."""
 _MAGIC_AND_ATTRIBUTES: Final = Struct(">16xb4xh").unpack_from
 _INT: Final = Struct(">i").unpack_from
 _NO_ROUTES: Final[dict[int, Route]] = {}
@@ -112,8 +114,10 @@ def admit(broker: BrokerContext, scans: Scans, budget: Budget, request: Request)
         row, faults, request.conversion = request.parsed.row, EVERYTHING, None  # `_with_rules` finds its batches
     elif request.size > budget.produce_bytes:
         raise TooCostlyError
-    elif len((row := _DECODE[version](request.frame, request.body_offset, budget.produce_entries))[3]) > 1:
-        row = _with_each_topic_once(row)
+    else:
+        frame = memoryview(request.frame) if request.size > _MAX_COPIED else request.frame
+        if len((row := _DECODE[version](frame, request.body_offset, budget.produce_entries))[3]) > 1:
+            row = _with_each_topic_once(row)
     produce = Produce(request, row)
     routes = scans.routes
     for sent_name, topic_id, partitions in row[3]:

@@ -25,8 +25,8 @@ class UnservedError(ProtocolError):
         self.header = header
 
 
-def cut_frames(data: bytes, small: int) -> tuple[list[Frame], bytes]:
-    """The first frames that begin in `data`, and the rest, which must be put before the next bytes.
+def cut_frames(data: memoryview, small: int) -> tuple[list[Frame], bytes]:
+    """Copies of the first frames that begin in `data`, and of the rest, which must be put before the next bytes.
 
     An incomplete frame of up to `small` bytes stays in the rest. Any other is the last frame, and is shorter than its
     size, which may also be negative.
@@ -38,16 +38,18 @@ def cut_frames(data: bytes, small: int) -> tuple[list[Frame], bytes]:
         start, at = at + 4, at + 4 + size
         if not start <= at <= end:
             if 0 <= size <= small:
-                return frames, data[start - 4 :]
-            frames.append((size, memoryview(data)[start:]))
+                return frames, data[start - 4 :].tobytes()
+            frames.append((size, data[start:].tobytes()))
             return frames, b""
-        frames.append((size, data[start:at]))
-    return frames, data[at:]
+        frames.append((size, data[start:at].tobytes()))
+        if at == end:
+            return frames, b""
+    return frames, data[at:].tobytes()
 
 
 def cut_more(connection: ServerConnection, small: int) -> None:
     """Whoever takes the last frame of `connection.ahead` calls this, since the rest may hold further ones."""
-    frames, connection.rest = cut_frames(connection.rest, small)
+    frames, connection.rest = cut_frames(memoryview(connection.rest), small)
     connection.ahead += frames
 
 

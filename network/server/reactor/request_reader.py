@@ -191,7 +191,10 @@ class RequestReader(Admission):
                     connection.last_active_ns = now
                     self._mark_used(connection)
                     small = self._small if connection.authenticator is None else self._small_for(connection)
-                    connection.ahead, connection.rest = cut_frames(connection.rest + self._scratch[:count], small)
+                    data = self._scratch[:count]
+                    if connection.rest:
+                        data = memoryview(connection.rest + data)
+                    connection.ahead, connection.rest = cut_frames(data, small)
                     self._serve(connection, now)
                     if count == _SCRATCH_BYTES and connection.body is not None:
                         continue  # more is there: no need to be told so

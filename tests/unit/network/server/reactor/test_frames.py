@@ -26,25 +26,26 @@ def test_small_frames_are_whole_wherever_the_reads_end(seed):
     stream, found, rest = b"".join(map(framed, bodies)), [], b""
     while stream:
         count = choice.randint(1, 70)
-        frames, rest = cut_frames(rest + stream[:count], 50)
+        frames, rest = cut_frames(memoryview(rest + stream[:count]), 50)
         found, stream = found + frames, stream[count:]
     assert (found, rest) == ([(len(body), body) for body in bodies], b"")
 
 
 @pytest.mark.parametrize("size", [51, 2**31 - 1, -1, -4, -(2**31)])
 def test_a_large_or_negative_size_is_told_at_once_and_ends_the_cutting(size):
-    assert cut_frames(framed(b"a") + framed(framed(b"b"), size), 50) == ([(1, b"a"), (size, framed(b"b"))], b"")
+    data = memoryview(framed(b"a") + framed(framed(b"b"), size))
+    assert cut_frames(data, 50) == ([(1, b"a"), (size, framed(b"b"))], b"")
 
 
 def test_a_read_full_of_empty_frames_is_cut_only_at_its_start():
-    frames, rest = cut_frames(bytes(64 << 10), 50)
+    frames, rest = cut_frames(memoryview(bytes(64 << 10)), 50)
     assert (len(frames), len(rest)) == (64, (64 << 10) - 4 * 64)
 
 
 def test_successors_go_on_past_the_frames_that_were_cut_at_once():
     stream = b"".join(framed(encode_request_header(RequestHeader(0, 9, number, "a"))) for number in range(200))
     connection, baton = ServerConnection(Mock(), Mock(), "127.0.0.1", 0), Baton()
-    connection.ahead, connection.rest = cut_frames(stream + framed(b"a", 2), 50)
+    connection.ahead, connection.rest = cut_frames(memoryview(stream + framed(b"a", 2)), 50)
     request = request_in(connection.ahead.pop(0)[1], connection, None, 0)
     connection.flow.begin(request)
     successors, baton.away[get_ident()] = Successors(baton, 50), True
