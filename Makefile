@@ -18,7 +18,7 @@
 # make cluster-upgrade      builds the image anew and replaces its brokers one by one
 # make cluster-kafka        a cluster of Apache Kafka in containers; cluster-migration puts brokers of ours in their place
 # make cluster-secure       the cluster in containers on SASL_SSL, with users and ACLs; clients' files are in docker/security
-# make cluster-monitoring   the cluster in containers with Prometheus and Grafana: localhost:3000
+# make cluster-monitoring   the cluster in containers with Prometheus and Grafana: localhost:3000; cluster-secure-monitoring for both
 # make cluster-tiered       the cluster in containers with an S3 server for tiered topics: localhost:8333
 # make cluster-spark JOB='topic-report --topics orders'   a PySpark job in a container, on that cluster
 # make loops         compiles the hot loops again if they have changed, as the targets that test do
@@ -54,7 +54,7 @@ FALLBACK_TESTS := tests/unit/log/records $(wildcard tests/unit/log/partition/tes
 SUITES := applications installation clients cluster console faults fuzz campaign soak operations simulation spark tiering docker reference zookeeper site
 
 .PHONY: help run example up bench test test-changed test-system test-fallback test-long contract lock loops check lint types unit dependencies spark-versions generate docs $(SUITES) clean
-.PHONY: wheelhouse wheelhouse-if-used cluster-upgrade cluster-kafka cluster-migration cluster-migration-test cluster-up cluster-secure cluster-monitoring cluster-tiered cluster-spark cluster-down cluster-logs cluster-test
+.PHONY: wheelhouse wheelhouse-if-used cluster-upgrade cluster-kafka cluster-migration cluster-migration-test cluster-up cluster-secure cluster-secure-monitoring cluster-monitoring cluster-tiered cluster-spark cluster-down cluster-logs cluster-test
 
 help:
 	@sed -n '/^#/!q; s/^# //p' Makefile
@@ -238,9 +238,11 @@ cluster-tiered: wheelhouse-if-used
 	$(BIN)/odradek features enable tiered-storage --force --bootstrap-server $(BOOTSTRAP)
 
 # The same on SASL_SSL with users and ACLs; what clients need is in docker/security.
-cluster-secure: wheelhouse-if-used
-	export SECURITY_DIRECTORY=$(CURDIR)/docker/security; $(CLUSTER) -f docker-compose.secure.yml up -d --build
-	rm -rf docker/security && docker cp $$($(CLUSTER) -f docker-compose.secure.yml ps -q broker-0):/security/host docker/security
+SECURE = $(CLUSTER) -f docker-compose.secure.yml
+cluster-secure-monitoring: SECURE += -f docker-compose.secure-monitoring.yml
+cluster-secure cluster-secure-monitoring: wheelhouse-if-used
+	export SECURITY_DIRECTORY=$(CURDIR)/docker/security; $(SECURE) up -d --build
+	rm -rf docker/security && docker cp $$($(SECURE) ps -q broker-0):/security/host docker/security
 	@$(BIN)/python -m odradek.cli.cluster.wait --brokers 3 --bootstrap-server $(BOOTSTRAP) --command-config docker/security/admin.properties
 
 cluster-spark:
@@ -248,7 +250,7 @@ cluster-spark:
 	$(CLUSTER) -f docker-compose.spark.yml run --rm spark $(JOB)
 
 cluster-down:
-	$(CLUSTER) -f docker-compose.spark.yml -f docker-compose.monitoring.yml -f docker-compose.tiered.yml -f docker-compose.secure.yml down --remove-orphans $(if $(filter no,$(KEEP_DATA)),--volumes)
+	$(SECURE) $(patsubst %,-f docker-compose.%.yml,spark monitoring tiered secure-monitoring) down --remove-orphans $(if $(filter no,$(KEEP_DATA)),--volumes)
 
 cluster-logs:
 	$(CLUSTER) logs --follow --tail 100

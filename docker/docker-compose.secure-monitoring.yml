@@ -1,5 +1,5 @@
 # On top of docker-compose.yml and docker-compose.secure.yml: Prometheus and Grafana, behind a password.
-# Log in at localhost:3000 as `admin`, with the password in docker/security/metrics.password.
+# `make cluster-secure-monitoring`, then log in at localhost:3000 as `admin`, with the password in docker/security/metrics.password.
 
 x-http: &http
   environment:

@@ -7,6 +7,7 @@ socket of its own, which needs root. No registry is asked: the base image comes 
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import shutil
 import subprocess
@@ -200,10 +201,11 @@ def build_java_image(own: Engine, directory: Path, tag: str, jars: Sequence[Path
     own.run("docker", "build", "-q", "-t", tag, str(context), timeout_s=600)
 
 
-def build_program_image(own: Engine, directory: Path, tag: str, program: Path) -> None:
+def build_program_image(own: Engine, directory: Path, tag: str, program: Path, *entrypoint: str) -> None:
     """An image with one program on its PATH: stands in for an image that an overlay pulls."""
     shutil.copy(program, directory)
-    (directory / "Dockerfile").write_text(f"FROM {BASE_TAG}\nCOPY {program.name} /usr/bin/\n")
+    start = f"ENTRYPOINT {json.dumps(entrypoint)}\n" if entrypoint else ""
+    (directory / "Dockerfile").write_text(f"FROM {BASE_TAG}\nCOPY {program.name} /usr/bin/\n{start}")
     own.run("docker", "build", "-q", "-t", tag, str(directory), timeout_s=600)
 
 

@@ -19,12 +19,13 @@ from confluent_kafka import Consumer, KafkaError, Producer
 from odradek import Cluster
 from odradek.dev.children.child import free_ports, is_listening
 from odradek.dev.polling import wait_until
-from tests.docker.engine import BASE_TAG, JAVA_TAG, Engine
+from tests.docker.engine import BASE_TAG, JAVA_TAG, Engine, build_program_image
 from tests.docker.including import Including
 from tests.docker.stack import SERVICES, Load, Stack, busy
 from tests.support.cluster import CLOCK, ROOT
 from tests.support.deliveries import delivery_error
 from tests.support.polling import eventually
+from tests.support.prerequisites import require
 from tests.support.registry import Rest, avro
 
 pytestmark = pytest.mark.timeout(2400)
@@ -253,6 +254,40 @@ def test_a_secured_cluster(secured: Stack, tmp_path: Path) -> None:
     secured.files = ("docker-compose.yml",)
     secured.compose("up", "-d", "--no-deps", "broker-0")
     eventually(lambda: "OPEN_SECURED_DATA=true" in secured.logs("broker-0"), "the refusal to start without logins")
+    secured.make("cluster-down", "KEEP_DATA=no")
+    assert secured.left_behind() == ""
+
+
+GET = """
+import sys, urllib.error, urllib.request
+try:
+    print(urllib.request.build_opener(urllib.request.ProxyHandler({})).open(sys.argv[1], timeout=30).read().decode())
+except urllib.error.URLError as error:
+    print(getattr(error, "code", type(error.reason).__name__))
+"""
+
+
+def test_only_grafana_reaches_the_metrics_of_a_secured_cluster(secured, docker, tmp_path):
+    """Prometheus is Debian's. Grafana's stand-in only keeps its container up."""
+
+    def get(service, url):
+        return secured.exec(service, "python3", "-c", GET, url).strip()
+
+    def scraped():
+        found = get("secure-grafana", "http://prometheus:9090/api/v1/query?query=up==1")
+        return {each["metric"]["instance"] for each in json.loads(found)["data"]["result"]} if found[0] == "{" else None
+
+    for name, program, arguments in (("PROMETHEUS", "prometheus", ()), ("GRAFANA", "sleep", ("infinity",))):
+        tag = secured.variables[f"{name}_IMAGE"] = f"odradek-test-{name.lower()}:1"
+        (folder := tmp_path / program).mkdir()
+        build_program_image(docker, folder, tag, Path(require(program)), program, *arguments)
+    secured.variables["GRAFANA_PORT"] = str(free_ports(1)[0])
+    secured.files += ("docker-compose.secure-monitoring.yml",)
+    secured.up()
+    targets = {"registry:8081", *(f"{service}:8080" for service in SERVICES)}
+    assert wait_until(lambda: scraped() == targets, CLOCK, 120_000), secured.logs("secure-prometheus")
+    assert get("registry", "http://broker-0:8080/metrics") == "401"
+    assert get("registry", "http://secure-grafana:9090/-/ready") == "ConnectionRefusedError"
     secured.make("cluster-down", "KEEP_DATA=no")
     assert secured.left_behind() == ""
 
