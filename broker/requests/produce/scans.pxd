@@ -5,7 +5,7 @@ from odradek.log.records.checked cimport CheckedBatch
 from odradek.log.records.core cimport Reader
 from odradek.log.records.scan.produced cimport scan_opened
 
-cdef int64_t _TRANSACTIONAL
+cdef int64_t _PARTITIONS_IN_SLICE, _TRANSACTIONAL
 
 
 cdef class Scans:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from odradek.log.records import traits
+from odradek.log.records import slices, traits
 from odradek.log.records.core import Reader
 from odradek.log.records.scan.produced import scan_opened
 
@@ -13,6 +13,8 @@ if TYPE_CHECKING:
     from odradek.log.records.budget import Budget
 
 _ROOM_BYTES = 4096
+_PARTITIONS_IN_SLICE = 128
+"""A checksum of up to 32 KiB keeps the GIL, so these take about a millisecond."""
 _TRANSACTIONAL = traits.TRANSACTIONAL  # as a variable of this module, it is a C number in the compiled form
 
 
@@ -38,6 +40,8 @@ class Scans:
             if route is None:
                 route = self.routes.find(key, index, self.may_block)
             listed.append(route)
+            if not len(listed) % _PARTITIONS_IN_SLICE:
+                slices.let_others_run()
             try:
                 self.reader.open(records or b"")
                 batch = batches[route] = scan_opened(self.reader, route.max_bytes, stop, self.work)
