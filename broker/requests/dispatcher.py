@@ -36,7 +36,7 @@ logger = logging.getLogger("broker.requests.dispatcher")
 
 CallFactory = Callable[[Request, Any, BrokerContext], Call[Any]]
 
-_PRODUCE, _FETCH, _API_VERSIONS = 0, 1, 18
+_FETCH, _API_VERSIONS = 1, 18
 
 
 class Dispatcher:
@@ -95,8 +95,10 @@ class Dispatcher:
                 else:
                     self._serve(call, handler)
         if group:
+            if broker.quotas.is_active:
+                _note_start(group)
             for request, cause in handler.handle(broker, group, budget):
-                _end_pass(request, len(group))
+                request.end_pass()
                 if cause is TOO_COSTLY:
                     costly.append(request)
                 else:
@@ -162,12 +164,10 @@ class Dispatcher:
         request.close_connection()
 
 
-def _end_pass(request: Request, group_size: int) -> None:
-    """A Produce request keeps its checked batches, so its share of the turn counts. Its group is the turn's first."""
-    if request.dequeued_ns:
-        request.end_pass()
-    elif request.header.api_key == _PRODUCE:
-        request.used_ns = (request.responder.now_ns() - request.received_ns) // group_size
+def _note_start(group: list[Request]) -> None:
+    start = group[0].responder.now_ns(), len(group)
+    for request in group:
+        request.group = start
 
 
 def noted_call(request: Request, message: Any, broker: BrokerContext) -> Call[Any]:

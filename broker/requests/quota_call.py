@@ -95,10 +95,7 @@ class QuotaCall(Call[Any]):
     def _request_time(self) -> int:
         if not self._quotas.request.is_active:
             return 0
-        raw = self.raw
-        began = raw.dequeued_ns or raw.received_ns  # a group is served in the turn that reads it
-        end = raw.local_done_ns if raw.local_done_ns > began else raw.responder.now_ns()
-        return self._quotas.request.record(self._user, self._client, (end - began) * _PERCENT_OF_A_NANOSECOND)
+        return self._quotas.request.record(self._user, self._client, self.raw.local_ns() * _PERCENT_OF_A_NANOSECOND)
 
     def _wait_for(self, waits: list[tuple[int, ClientQuota]]) -> None:
         delay, quota = max(waits, key=lambda wait: wait[0])

@@ -343,7 +343,8 @@ class RequestReader(Admission):
         if group is None or request.handler is not None:
             self._run_alone(request)
             return
-        request.begin_pass(self._now())
+        if request.dequeued_ns or request.used_ns or request.held is not None:  # a quota must not count the wait
+            request.begin_pass(self._now())
         group.append(request)
         self._end_turn()
 

@@ -86,6 +86,7 @@ class Request:
         "dequeued_ns",
         "error_codes",
         "frame",
+        "group",
         "handler",
         "header",
         "held",
@@ -137,6 +138,8 @@ class Request:
         self.dequeued_ns = 0
         self.local_done_ns = 0
         self.used_ns = 0
+        self.group: tuple[int, int] | None = None
+        """When its group was taken, and how many requests that has. Only quotas need this."""
         self.response_ready_ns = 0
         self.response_dequeued_ns = 0
         self.throttle_time_ms = 0
@@ -187,8 +190,14 @@ class Request:
 
     def end_pass(self) -> None:
         """Its handler has left it unfinished."""
+        self.used_ns = self.local_ns()
+
+    def local_ns(self) -> int:
+        """The time of its passes so far. In its first group it has an equal share, unless a handler knows better."""
         if self.dequeued_ns:
-            self.used_ns = max(0, (self.local_done_ns or self.responder.now_ns()) - self.dequeued_ns)
+            is_done = self.local_done_ns >= self.dequeued_ns
+            return (self.local_done_ns if is_done else self.responder.now_ns()) - self.dequeued_ns
+        return 0 if self.group is None else (self.responder.now_ns() - self.group[0]) // self.group[1]
 
     def drop_body(self, parsed: Any, shown: Any) -> None:
         """Free the bytes of a request that has taken effect, and keep only these."""

@@ -6,8 +6,9 @@ import pytest
 
 from benchmarks import request_path
 from odradek.broker.api import produce
-from odradek.broker.requests.produce import conversion
+from odradek.broker.requests.produce import appending, conversion
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.server.reactor.turn import Turn
 from odradek.network.server.requests.handler_pool import run_request
 from odradek.network.server.requests.metrics import parts_ns
 from odradek.timer.clock import ManualClock
@@ -124,3 +125,36 @@ def test_the_passes_on_the_event_loop_count_without_the_waits_between_them(timed
         cause.end()
         timed.broker.reader.deliver()
     assert timed.outcome() == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, *[(waits + 1) * CHECK_MS] * 2)
+
+
+@pytest.mark.parametrize("is_parked", [False, True])
+def test_what_the_turn_did_before_a_group_does_not_count(timed, monkeypatch, is_parked):
+    def wait_or_fail(*_):
+        if (cause := next(causes, None)) is None:
+            raise ApiError(ErrorCode.INVALID_REQUEST)
+        return cause
+
+    cause, run = Cause(), Turn.run
+    causes = iter([cause] * is_parked)
+    monkeypatch.setattr(Turn, "run", lambda turn: CLOCK.advance(WAIT_MS) or run(turn))
+    monkeypatch.setattr(produce, "wait_for_partitions", wait_or_fail)
+    monkeypatch.setattr(timed, "topic", "unknown")
+    timed.send(batch([b"v"]))
+    monkeypatch.setattr(Turn, "run", run)
+    if is_parked:
+        cause.end()
+        timed.broker.reader.deliver()
+    assert timed.outcome()[:2] == (ErrorCode.INVALID_REQUEST, (1 + is_parked) * CHECK_MS)
+
+
+def test_without_quotas_a_verification_is_not_time_in_the_queue(timed, monkeypatch):
+    cause = Cause()
+    causes = iter([cause])
+    monkeypatch.setattr(timed.broker.context.quotas, "is_active", False)
+    monkeypatch.setattr(timed.broker.context.quotas.request, "is_active", False)
+    monkeypatch.setattr(appending, "wait_for_verification", lambda *_: next(causes, None))
+    timed.send(batch([b"v"], producer_id=5, producer_epoch=0, base_sequence=0, transactional=True))
+    CLOCK.advance(WAIT_MS)
+    cause.end()
+    timed.client.response()
+    assert parts_ns(timed.request, CLOCK.monotonic_ns(), MS)[:2] == (0, WAIT_MS + 2 * CHECK_MS)
