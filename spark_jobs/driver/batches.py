@@ -187,6 +187,8 @@ def reported_errors() -> Iterator[None]:
             raise
         if missing := re.search(rf"\b{SubscriptionError.__name__}: (.+)", str(error)):  # raised in a worker of Spark
             raise _unreadable(missing[1]) from None
+        if lost := re.search(rf"\b{DataLossError.__name__}: (.+)", str(error)):
+            raise click.ClickException(lost[1]) from None
         if refused := re.search(r"\bProduceError: (.+)", str(error)):
             raise click.ClickException(f"cannot write the records: {refused[1]}") from None
         lines = str(error).partition("JVM stacktrace:")[0].splitlines()

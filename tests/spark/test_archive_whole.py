@@ -57,7 +57,10 @@ def test_an_archive_continues_by_offsets(spark, cluster, tmp_path, monkeypatch):
     make_topic(cluster, 1, name=topic)
     fill(cluster, topic, 30, 1)
     shutil.rmtree(state / "checkpoint")
-    assert "deleted and created again" in invoke(archive, cluster, path, "--topics", topic, exit_code=1)[1]
+    error = invoke(archive, cluster, path, "--topics", topic, exit_code=1)[1]
+    assert "deleted and created again" in error
+    assert "restored" in error
+    assert "Traceback" not in error
 
 
 def test_settings_and_groups_of_a_deleted_topic(spark, cluster, tmp_path):

@@ -221,7 +221,8 @@ class StreamPlanner:
 def _losses(begin: Position, end: Position) -> list[str]:
     """What was there at the start of a batch and is not at its end."""
     found = [
-        f"topic {topic} was deleted and created again, so its unread records are gone"
+        f"topic {topic} was deleted and created again, so its unread records are gone, and going on would repeat any "
+        "records that were restored into it"
         for topic in sorted(begin.recreated_in(end))
     ]
     for (topic, partition), offset in sorted(begin.offsets_valid_in(end).items()):
