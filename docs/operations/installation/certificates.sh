@@ -21,7 +21,7 @@ for address; do
     # A ZooKeeper server checks the IP address from which another one connects.
     names=$(getent ahostsv4 "$address" | awk '$2 == "STREAM" { print "IP:" $1 }' | paste -sd,) || true
     if [[ -z $names || $names = *IP:127.* ]]; then
-        echo "$address must resolve to the machine's address in the network. Check DNS and /etc/hosts." >&2
+        echo "$address must resolve to the machine's address in the network, and not to loopback. Check DNS and /etc/hosts." >&2
         exit 1
     fi
     [ "$names" = "IP:$address" ] || names+=",DNS:$address"
