@@ -37,7 +37,7 @@ class Reader:
     def __init__(self, data: Buffer, room: int = 0) -> None:
         """A reader copies a buffer of fewer than `room` bytes to one of its own, because a new typed view takes 180 ns.
 
-        Such a buffer must not change while it is read, and `data` is then longer than it.
+        The attribute `data` is then longer than the buffer.
         """
         self.room_size = room
         self.is_in_room = False

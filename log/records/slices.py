@@ -37,7 +37,7 @@ def int32(source: Buffer, at: int) -> int:
 
 
 def fixed(source: Buffer, at: int, size: int) -> int:
-    """`int32` for 1 to 8 bytes, which must lie within the buffer."""
+    """A signed big-endian number of 1 to 8 bytes, which the caller has found to lie within the buffer."""
     return int.from_bytes(source[at : at + size], signed=True)
 
 
