@@ -1,8 +1,6 @@
 """A follower's connection reads responses however they arrive, and gives up as any other connection."""
 
-import ctypes
 import socket
-import struct
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -108,11 +106,11 @@ def test_python_does_not_poll_before_the_calls_of_a_fetch():
 
 def cut_off(sock):
     """The kernel drops every packet for this socket, and so acknowledges none."""
-    so_attach_filter, return_zero = 26, ctypes.create_string_buffer(struct.pack("HBBI", 0x06, 0, 0, 0))
-    sock.setsockopt(socket.SOL_SOCKET, so_attach_filter, struct.pack("HP", 1, ctypes.addressof(return_zero)))
+    ip_minttl = 21  # a socket filter would need root
+    sock.setsockopt(socket.IPPROTO_IP, ip_minttl, 255)
 
 
-@linux_only("socket filters")
+@linux_only("IP_MINTTL")
 def test_a_dead_connection_ends_long_before_the_request_timeout_and_a_paused_leader_keeps_its_own():
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as pool:
 
