@@ -32,8 +32,11 @@ def fuzz(files, directory, seconds=SECONDS):
     whole = ["-Wl,--whole-archive", runtime(clang, "fuzzer_no_main", ".a"), "-Wl,--no-whole-archive"]
     subprocess.run([clang, "-shared", *whole, "-lstdc++", "-lm", "-o", fuzzer], check=True)
     corpus.mkdir()
-    # Its fields are empty, so one changed bit makes any of them null.
-    (corpus / "empty").write_bytes(b"\x01" + encode_record(0, 0, b"", b"", [("", b"")]))
+    # Its fields are empty, so one changed bit makes any of them null. libFuzzer seldom returns to so early an input.
+    empty = b"\x01" + encode_record(0, 0, b"", b"", [("", b"")])
+    (corpus / "empty").write_bytes(empty)
+    for bit in range(8 * len(empty)):
+        (corpus / f"empty-{bit}").write_bytes((int.from_bytes(empty) ^ 1 << bit).to_bytes(len(empty)))
     rng = random.Random(1)
     for number in range(100):
         records = valid_records(rng)
