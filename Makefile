@@ -240,7 +240,8 @@ cluster-tiered: wheelhouse-if-used
 # The same on SASL_SSL with users and ACLs; what clients need is in docker/security.
 SECURE = $(CLUSTER) -f docker-compose.secure.yml
 cluster-secure-monitoring: SECURE += -f docker-compose.secure-monitoring.yml
-cluster-secure cluster-secure-monitoring: wheelhouse-if-used
+cluster-secure-monitoring: cluster-secure
+cluster-secure: wheelhouse-if-used
 	export SECURITY_DIRECTORY=$(CURDIR)/docker/security; $(SECURE) up -d --build
 	rm -rf docker/security && docker cp $$($(SECURE) ps -q broker-0):/security/host docker/security
 	@$(BIN)/python -m odradek.cli.cluster.wait --brokers 3 --bootstrap-server $(BOOTSTRAP) --command-config docker/security/admin.properties
