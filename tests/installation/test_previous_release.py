@@ -13,14 +13,14 @@ from odradek.network.version import VERSION
 from tests.installation.environments import Environment, write
 from tests.site.test_start import ADDRESS
 from tests.support.polling import eventually
-from tests.support.releases import EMBEDDED_RELEASE, PORTIONS_RELEASE, since, source_of
+from tests.support.releases import EMBEDDED_RELEASE, RELEASES, since, source_of
 
 pytestmark = pytest.mark.system
 
 
 @pytest.fixture(scope="module")
 def release(tmp_path_factory):
-    return source_of(PORTIONS_RELEASE, tmp_path_factory.mktemp("release"))
+    return source_of(RELEASES[-1], tmp_path_factory.mktemp("release"))
 
 
 @pytest.fixture(scope="module", params=["wheel", "git_url"])

@@ -41,6 +41,8 @@ DRAINS_RELEASE = "be23347"
 CLAIMS_RELEASE = "02057fe"
 # The first with portions, and with topics in the markers of Spark's writes.
 PORTIONS_RELEASE = "d24883c"
+# The first with the catalogs of archives, the keys of upserts, and the highest schema ids. The last without a journal.
+CATALOGS_RELEASE = "35daf44"
 RELEASES = [
     JAVA_RELEASE,
     EMBEDDED_RELEASE,
@@ -54,6 +56,7 @@ RELEASES = [
     DRAINS_RELEASE,
     CLAIMS_RELEASE,
     PORTIONS_RELEASE,
+    CATALOGS_RELEASE,
 ]
 FIXTURES = GOLDEN / "releases"
 
