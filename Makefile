@@ -163,7 +163,7 @@ spark-versions: loops
 dependencies: $(VENV)/.test
 	$(BIN)/python -m tests.dependencies $(RESOLUTIONS)
 
-# Baselines, such as the bytecode counts, do not belong here: rewriting them would accept a regression.
+# Baselines, such as the bytecode ceilings, do not belong here: rewriting them would accept a regression.
 generate: loops
 	$(if $(filter-out kafka,$(WITH)),$(error WITH is empty or kafka))
 	$(if $(WITH),ODRADEK_WRITE_DOCS=1 ODRADEK_REQUIRE_REFERENCE=1 $(BIN)/python -m pytest $(PLUGINS) tests/contract/test_metrics.py::test_the_documentation_is_up_to_date)

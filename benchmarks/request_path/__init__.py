@@ -1,15 +1,15 @@
 """CPU that a broker spends on one request, from the bytes read to the answer written.
 
     python -m benchmarks.request_path [--quick] [--json] [--top N] [--window N]
-    python -m benchmarks.request_path --check | --store
+    python -m benchmarks.request_path --check
 
 A whole broker runs in this process, but for the requests that are measured the network layer's reader is driven from
 here, over a socket pair: no event loop, no other thread and no scheduler is in the figure, so it moves by a few percent
 where rates on a shared machine move by half. `us` is the smallest CPU time of many rounds of `--window` requests (32)
 read at once, as a client that does not wait for answers sends them; `bytecodes` is how many instructions the
 interpreter executed for a request, which is the same in every run. `--top N` names the functions that executed most.
-`--check` only counts, on the embedded ZooKeeper, and ends with 1 and names what differs from
-`bytecodes.json`; `--store` renews that file (see `benchmarks.request_path.bytecode_bound`).
+`--check` only counts, on the embedded ZooKeeper, and ends with 1 if a workload is above its ceiling in
+`benchmarks.request_path.ceilings`.
 
 Workloads: Produce of one record of 100 bytes (acks 1), Produce of 100 such records, Fetch of one such batch,
 OffsetCommit of one offset; and the turns of `benchmarks.request_path.turn_loads`, in which each connection has sent one
@@ -43,7 +43,7 @@ from rich.table import Table
 
 from benchmarks.method.hammer import COMMIT_ERROR_AT, commit_frame, wait_answered
 from benchmarks.method.targets import BROKER_SETTINGS, CLOCK, HOST, start_zookeeper
-from benchmarks.request_path import bytecode_bound
+from benchmarks.request_path.ceilings import exceeded
 from benchmarks.request_path.replicated_loads import REPLICATED_TOPIC, replicated_loads
 from benchmarks.request_path.turn_loads import PARTITIONS, TURN_TOPIC, Steps, turn_loads
 from odradek.broker.config.kafka_config import KafkaConfig
@@ -391,45 +391,23 @@ def start_embedded(directory: Path) -> EmbeddedZooKeeper:
     return server
 
 
-def check(measured: dict[str, dict[str, float]]) -> None:
-    """Ends the process with 1 if a path has grown or shrunk, with 3 if nothing is stored of this CPython."""
-    version = bytecode_bound.this_version()
-    stored = bytecode_bound.load().get(version)
-    if stored is None:
-        print(f"nothing is stored of CPython {version}", file=sys.stderr)
-        sys.exit(3)
-    told = bytecode_bound.grown(measured, stored) + bytecode_bound.shrunk(measured, stored)
-    if told:
-        print("\n".join([*told, "If it is meant: python -m benchmarks.request_path --store"]))
-        sys.exit(1)
-
-
 def main(arguments: Sequence[str] | None = None) -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.request_path", description=__doc__.split("\n")[0])
     parser.add_argument("--quick", action="store_true", help="fewer rounds")
     parser.add_argument("--json", action="store_true", help="one JSON object on stdout")
     parser.add_argument("--top", type=int, default=0, help="name so many functions")
     parser.add_argument("--window", type=int, default=32, help="small requests that are read at once")
-    bound = parser.add_mutually_exclusive_group()
-    bound.add_argument("--check", action="store_true", help="fail if the bytecodes differ from the stored ones")
-    bound.add_argument("--store", action="store_true", help="store the bytecodes")
+    parser.add_argument("--check", action="store_true", help="fail if a workload is above its ceiling of bytecodes")
     options = parser.parse_args(arguments)
-    counts_only = options.check or options.store
-    rounds = 0 if counts_only else 100 if options.quick else 600
+    rounds = 0 if options.check else 100 if options.quick else 600
     with tempfile.TemporaryDirectory(prefix="request-path-") as name:
-        server = start_embedded(Path(name)) if counts_only else start_zookeeper(Path(name))
+        server = start_embedded(Path(name)) if options.check else start_zookeeper(Path(name))
         try:
             found = run(Path(name), server.connect, options.window, rounds)
         finally:
             server.stop()
-    if counts_only:
-        # In a turn of one request, what the clock decides is more than the bound allows.
-        measured = {name: each.functions for name, each in found.items() if not name.startswith("turn of 1 ")}
-        if options.store:
-            bytecode_bound.store(measured)
-        else:
-            check(measured)
-        return
+    if options.check:
+        sys.exit("\n".join(exceeded({name: each.bytecodes for name, each in found.items()})) or 0)
     if options.json:
         print(json.dumps({name: {"us": each.us, "bytecodes": each.bytecodes} for name, each in found.items()}))
         return
