@@ -14,6 +14,8 @@ from typing import Any
 
 import click
 
+from odradek.client.admin.topics import BROKER_DEFAULT
+from odradek.copying.topics import bring_topics
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.network.socket_wrappers import ConnectionFailed
@@ -36,7 +38,6 @@ from odradek.spark_jobs.driver.session import (
 from odradek.spark_jobs.jobs.mirroring.groups import bring_group, groups_of
 from odradek.spark_jobs.jobs.mirroring.table import CHECKPOINT, Table
 from odradek.spark_jobs.jobs.mirroring.tails import record_ends, tail_expression
-from odradek.spark_jobs.jobs.mirroring.topics import BROKERS_DEFAULT, bring_topics
 from odradek.spark_jobs.jobs.mirroring.translation import Stretch
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.options.connection import BOOTSTRAP, lookup_options, open_cluster
@@ -59,7 +60,7 @@ class Mirror:
         *,
         prefix: str = "",
         groups: str | None = None,
-        replication_factor: int = BROKERS_DEFAULT,
+        replication_factor: int = BROKER_DEFAULT,
     ) -> None:
         self._spark = spark
         self._files = Files(spark, state.rstrip("/"))
@@ -231,7 +232,7 @@ def run(mirror: Mirror, every: str | None) -> dict[str, int]:
 @click.option("--groups", help="Regular expression for the consumer groups whose offsets are translated to the target.")
 @click.option(
     "--replication-factor",
-    default=BROKERS_DEFAULT,
+    default=BROKER_DEFAULT,
     help="Replication factor of created topics. Default: the target's default.replication.factor.",
 )
 @click.option("--every", metavar="INTERVAL", help="Run continuously, one batch per interval, such as '10 seconds'.")

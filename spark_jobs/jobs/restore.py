@@ -14,6 +14,7 @@ from typing import Any
 
 import click
 
+from odradek.copying.settings import Extent
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
@@ -28,7 +29,6 @@ from odradek.spark_jobs.jobs.backup.levels import read_levels
 from odradek.spark_jobs.jobs.backup.progress import CHECKPOINT, STATE
 from odradek.spark_jobs.jobs.backup.restored_topics import TargetTopics
 from odradek.spark_jobs.jobs.backup.schemas import Schemas
-from odradek.spark_jobs.jobs.backup.settings import Extent
 from odradek.spark_jobs.jobs.registry_options import registry_options
 from odradek.spark_jobs.jobs.sizing import fit_shuffle, local_bytes, open_fitted
 from odradek.spark_jobs.options.connection import connection_options, open_cluster
@@ -113,7 +113,7 @@ def run(
             refused = []
             for name, new in names.items():
                 if new in created:
-                    refused += steps.bring_settings(client, new, catalog[name].settings, extents.get(name))
+                    refused += steps.bring_settings(client, new, catalog[name], extents.get(name))
             refused += _move_groups(client, server, frame, catalog, names, wanted if keep_partitions else None)
             result |= {"not_restored": refused} if refused else {}
     return result

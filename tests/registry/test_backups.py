@@ -5,15 +5,15 @@ import uuid
 import pytest
 
 import odradek
+from odradek.copying.groups import Group, set_positions
+from odradek.copying.settings import apply_settings
 from odradek.network.client.group_offsets import commit_offsets
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.jobs.backup.catalog import Commit, surveyed
-from odradek.spark_jobs.jobs.backup.groups import Group, set_positions
 from odradek.spark_jobs.jobs.backup.levels import current_levels
 from odradek.spark_jobs.jobs.backup.schemas import Schemas, import_schemas
-from odradek.spark_jobs.jobs.backup.settings import apply_settings
 from odradek.spark_jobs.options.connection import open_cluster
 from odradek.spark_jobs.options.read import ReadOptions
 from odradek.timer.clock import SystemClock

@@ -103,6 +103,12 @@ class RegistryAdmin(HttpRegistry):
         context: dict[str, Any] = {"subject": self.subject} if self.subject else {}
         return self._content_in(self._call("GET", f"schemas/ids/{schema_id}", dict, **context))
 
+    def highest_id(self, context: str, known_id: int) -> int:
+        """The highest id that a context has assigned; `known_id`, which must exist, if the registry does not tell."""
+        scope: dict[str, Any] = {"subject": context} if context else {}
+        told = self._call("GET", f"schemas/ids/{known_id}", dict, fetchMaxId=True, **scope).get("maxId")
+        return max(told, known_id) if type(told) is int else known_id
+
     def holders(self, schema_id: int) -> list[tuple[str, int]]:
         """The subjects and versions, also soft-deleted ones, that have an id or a GUID in the client's context."""
         own = context_of(self.subject or "")

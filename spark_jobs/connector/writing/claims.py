@@ -22,6 +22,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Any
 
 from odradek.client.admin.open_transactions import open_transactions
+from odradek.client.groups.bookkeeping import PREFIX
 from odradek.client.transaction import Partition, Transaction, TransactionError, TransactionFencedError
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
@@ -39,8 +40,6 @@ from odradek.timer.clock import Clock, pause
 
 logger = logging.getLogger("spark_jobs.producer")
 
-PREFIX = "odradek-"
-"""Of all transactional ids and groups, so that one ACL covers them."""
 LEASE_MS = 500
 GRACE_MS = 2 * LEASE_MS
 """The driver's wait after the tombstone. It also lets a request arrive that was sent at the end of a lease."""

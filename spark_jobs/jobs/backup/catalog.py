@@ -6,18 +6,16 @@ An entry outlives its topic: a run after the topic's deletion, or on a cluster t
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from typing import NamedTuple
 
-from odradek.client.admin.configs import TOPIC_RESOURCE, describe_configs
+from odradek.copying.groups import FAILURES, Group, read_groups
+from odradek.copying.settings import read_settings
 from odradek.network.protocol import uuids
-from odradek.network.protocol.errors import ErrorCode
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.driver.notes import Notes
 from odradek.spark_jobs.driver.session import Files
-from odradek.spark_jobs.jobs.backup.groups import FAILURES, Group, read_groups
 from odradek.spark_jobs.jobs.backup.progress import STATE
-from odradek.spark_jobs.jobs.backup.settings import archived_settings
 from odradek.spark_jobs.options.read import ReadOptions
 from odradek.timer.clock import Clock, pause
 
@@ -42,13 +40,15 @@ class Commit(NamedTuple):
 
 @dataclass(frozen=True)
 class Topic:
-    """`settings` is None if they could never be read."""
+    """An archived topic. `settings` are its own, or None if they could never be read."""
 
     id: str
     cluster_id: str | None
     partitions: int
     settings: dict[str, str] | None
     commits: list[Commit]
+    inherited: dict[str, str] = field(default_factory=dict)
+    """The brokers' defaults that were in effect. Release 0.12 kept the changed ones among the `settings`."""
 
 
 Catalog = dict[str, Topic]
@@ -91,20 +91,19 @@ def surveyed(
         for (name, partition), position in positions.items():
             commits.setdefault(name, []).append(Commit(*group, partition, *position))
     new, cluster_id = {}, client.metadata([]).cluster_id
-    for result in describe_configs(client, TOPIC_RESOURCE, sorted(before)):
-        name = result.resource_name
-        topic_id, partitions = before[name]
+    settings, refused = read_settings(client, before)
+    for name, (topic_id, partitions) in sorted(before.items()):
         last = old.get(name)
         wanted = uuids.to_text(archived_ids[name]) if name in archived_ids else last.id if last else topic_id
         if topic_id != wanted:
             continue
         if last is None or last.id != topic_id:
             last = Topic(topic_id, cluster_id, partitions, None, [])
-        if result.error_code:
-            lacks.append(f"the current settings of topic {name}: {ErrorCode.of(result.error_code).name}")
-        settings = last.settings if result.error_code else archived_settings(result.configs)
+        if name in refused:
+            lacks.append(f"the current settings of topic {name}: {refused[name].code.name}")
+        own, inherited = settings.get(name, (last.settings, last.inherited))
         unread = [each for each in last.commits if each.owner not in groups]
-        new[name] = Topic(topic_id, cluster_id, partitions, settings, sorted(unread + commits.get(name, [])))
+        new[name] = Topic(topic_id, cluster_id, partitions, own, sorted(unread + commits.get(name, [])), inherited)
     if any(_committed(old[name]) - _committed(each) for name, each in new.items() if name in old):
         pause(clock, _DELETION_MS)
     after = _existing(cluster, options)

@@ -12,10 +12,10 @@ import click
 
 from odradek.client.admin.configs import TOPIC_RESOURCE, describe_configs
 from odradek.client.admin.topics import BROKER_DEFAULT
+from odradek.copying.settings import Extent
 from odradek.log.records.compression.codecs import Codec
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
-from odradek.spark_jobs.jobs.backup.settings import Extent
 from odradek.spark_jobs.jobs.target_topics import ensure_topics
 from odradek.spark_jobs.options.read import Partition
 from odradek.spark_jobs.options.write import WriteOptions

@@ -7,16 +7,18 @@ from typing import Any
 
 import click
 
+from odradek.copying.groups import FAILURES, Group, Positions, set_positions
+from odradek.copying.settings import Extent, TopicSettings, apply_settings, for_copy, settings_of
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.spark_jobs.driver.session import say
-from odradek.spark_jobs.jobs.backup.catalog import Catalog, Commit
-from odradek.spark_jobs.jobs.backup.groups import FAILURES, Group, Positions, set_positions
+from odradek.spark_jobs.jobs.backup.catalog import Catalog, Commit, Topic
 from odradek.spark_jobs.jobs.backup.schemas import Schemas, import_schemas
-from odradek.spark_jobs.jobs.backup.settings import Extent, apply_settings, left_out
 from odradek.timer.plurals import counted
 
+# An archive is a history, which a retention that nobody has chosen must not delete once it is restored.
+_KAFKAS_WEEK = ("retention.ms", "604800000")
 _WAY_OUT = "Nothing was restored. To restore the records although they may decode wrongly, add --no-schemas"
 
 
@@ -46,25 +48,25 @@ def bring_schemas(
     say(f"imported {counted(imported, 'schema version')}; the registry had {len(versions) - imported}")
 
 
-def bring_settings(
-    client: ClusterClient, topic: str, settings: Mapping[str, str] | None, extent: Extent | None
-) -> list[str]:
+def bring_settings(client: ClusterClient, topic: str, archived: Topic, extent: Extent | None) -> list[str]:
     """Give a topic its archived settings. Returns what the cluster has refused."""
-    if settings is None:
+    if archived.settings is None:
         say(f"warning: the archive lacks the settings of topic {topic}")
         return []
+    source = TopicSettings(archived.settings, dict(archived.inherited.items() - {_KAFKAS_WEEK}))
+    settings = source.in_effect
     try:
         replicas = min(len(each.replicas) for each in client.topic(topic).partitions.values())
-        reasons = left_out(settings, extent, replicas, client.clock.wall_ms())
-        wanted = {name: value for name, value in sorted(settings.items()) if name not in reasons}
+        present = settings_of(client, topic).in_effect
+        wanted, reasons = for_copy(source, present, extent, replicas, client.clock.wall_ms())
         refused = apply_settings(client, topic, wanted)
     except FAILURES as error:
         return [f"the settings of topic {topic} ({_pairs(settings)}): {error}"]
-    if applied := {name: value for name, value in wanted.items() if name not in refused}:
+    if applied := {name: value for name, value in wanted.items() if name not in refused | reasons}:
         say(f"topic {topic}: set {_pairs(applied)}")
     for name, reason in sorted(reasons.items()):
         say(f"topic {topic}: left out {name}={settings[name]}, because {reason}")
-    return [f"{name}={settings[name]} of topic {topic}: {reason}" for name, reason in refused.items()]
+    return [f"{name}={wanted[name]} of topic {topic}: {reason}" for name, reason in refused.items()]
 
 
 def new_positions(records: Any, catalog: Catalog, names: Mapping[str, str]) -> dict[Group, Positions]:

@@ -11,10 +11,9 @@ from odradek.client.groups.bookkeeping import is_bookkeeping
 from odradek.client.groups.share_offsets import progress_of, set_start_offsets, start_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
+from odradek.network.client.group_offsets import Place, commit_offsets, fetch_offsets
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
-from odradek.spark_jobs.options.read import Partition
 
 FAILURES = (ApiError, OSError, CommandError)
 _TIMEOUT_MS = 15_000
@@ -25,16 +24,14 @@ class Group(NamedTuple):
     is_share: bool
 
 
-Positions = dict[Partition, tuple[int, str]]
+Positions = dict[Place, tuple[int, str]]
 """The offsets of a group, each with the metadata that was committed beside it."""
 
 
-def read_groups(client: ClusterClient, known: Iterable[Group]) -> tuple[dict[Group, Positions], list[str]]:
-    """The positions of all groups that can be read, and what cannot. Raises ApiError and OSError.
-
-    The ``known`` groups are asked for by name, because no broker lists a group whose coordinator is down.
-    """
-    groups, lacks = set(known), []
+def list_groups(client: ClusterClient) -> tuple[set[Group], list[str]]:
+    """Return the groups that the brokers list, and what may be missing. Raises ApiError and OSError."""
+    groups: set[Group] = set()
+    lacks = []
     if not authorized_operations(client, [])[0] & 1 << DESCRIBE:
         lacks.append("the positions of groups that this login may not describe, if there are any")
     for broker in client.brokers():
@@ -45,18 +42,31 @@ def read_groups(client: ClusterClient, known: Iterable[Group]) -> tuple[dict[Gro
             groups |= {Group(each.group_id, each.protocol_type == "share") for each in listed.groups}
         except FAILURES as error:
             lacks.append(f"the groups of broker {broker}: {error}")
+    return groups, lacks
+
+
+def read_groups(client: ClusterClient, known: Iterable[Group] = ()) -> tuple[dict[Group, Positions], list[str]]:
+    """Return the positions of all groups that can be read, and what cannot. Raises ApiError and OSError.
+
+    The ``known`` groups are asked for by name, because no broker lists a group whose coordinator is down.
+    """
+    groups, lacks = list_groups(client)
     found = {}
-    for group in sorted(groups):
+    for group in sorted(groups.union(known)):
         try:
             found[group] = _positions(client, group)
         except FAILURES as error:
-            reason = error.code.name if isinstance(error, ApiError) else error
-            lacks.append(f"the current positions of group {group.name}: {reason}")
+            lacks.append(f"the current positions of group {group.name}: {reason_of(error)}")
     return found, lacks
 
 
+def reason_of(error: Exception) -> str:
+    """Return the name of a refusal's code, or the text of another failure."""
+    return error.code.name if isinstance(error, ApiError) else str(error)
+
+
 def _positions(client: ClusterClient, group: Group) -> Positions:
-    """The markers of Spark's sink are none: on a new topic they would make it drop writes."""
+    """Return a group's positions. The markers of Spark's sink are none, and only an exact copy may get them."""
     if group.is_share:
         return {place: (offset, "") for place, offset in start_offsets(progress_of(client, group.name)).items()}
     found = fetch_offsets(client, group.name, timeout_ms=_TIMEOUT_MS)
@@ -65,8 +75,8 @@ def _positions(client: ClusterClient, group: Group) -> Positions:
     return {place: (each.offset, each.metadata) for place, each in found.items() if each.offset >= 0}
 
 
-def set_positions(client: ClusterClient, group: Group, positions: Mapping[Partition, tuple[int, str]]) -> None:
-    """The group must have no members. Raises one of `FAILURES`."""
+def set_positions(client: ClusterClient, group: Group, positions: Mapping[Place, tuple[int, str]]) -> None:
+    """Move a group, which must have no members. Raises one of `FAILURES`."""
     if group.is_share:
         set_start_offsets(client, group.name, {TopicPartition(*place): at for place, (at, _) in positions.items()})
         return

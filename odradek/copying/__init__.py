@@ -1,0 +1,1 @@
+"""Copies topics with their settings, groups and schemas, for migrations, backups and Spark's jobs."""

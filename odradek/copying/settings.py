@@ -1,0 +1,128 @@
+"""The settings that are in effect on a topic, and which of them its copy gets."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any, NamedTuple
+
+from odradek.client.admin.configs import TOPIC_RESOURCE, alter_configs, describe_configs
+from odradek.client.admin.topics import BROKER_DEFAULT
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+
+POLICY, RETENTION_MS, RETENTION_BYTES = "cleanup.policy", "retention.ms", "retention.bytes"
+SIZE_LIMIT, TIMESTAMP_TYPE = "max.message.bytes", "message.timestamp.type"
+UNLIMITED = "-1"
+LIMITS = (RETENTION_MS, RETENTION_BYTES, SIZE_LIMIT, "delete.retention.ms", "min.compaction.lag.ms")
+"""The higher one of these is, the more a topic holds."""
+_OF_THE_CONTENT = {POLICY, TIMESTAMP_TYPE, *LIMITS}
+_OF_THE_CLUSTER = ("leader.replication.throttled.", "follower.replication.throttled.", "remote.", "local.retention.")
+_OF_THE_TOPIC = 1  # the source of a config
+_TIMEOUT_MS = 60_000
+
+
+class TopicSettings(NamedTuple):
+    """What is set on a topic itself, and those of the brokers' defaults that decide which records it holds."""
+
+    own: dict[str, str]
+    inherited: dict[str, str]
+
+    @classmethod
+    def of(cls, configs: Iterable[Any]) -> TopicSettings:
+        """Sort a topic's configs, as DescribeConfigs or CreateTopics returns them."""
+        found = cls({}, {})
+        for each in configs:
+            if each.value is not None and each.config_source == _OF_THE_TOPIC:
+                found.own[each.name] = each.value
+            elif each.value is not None and each.name in _OF_THE_CONTENT:
+                found.inherited[each.name] = each.value
+        return found
+
+    @property
+    def in_effect(self) -> dict[str, str]:
+        return self.inherited | self.own
+
+    def to_set(self, present: Mapping[str, str]) -> dict[str, str]:
+        """What a topic with the `present` settings in effect must be given to behave like this one."""
+        return {name: value for name, value in self.inherited.items() if present.get(name) != value} | self.own
+
+
+class Extent(NamedTuple):
+    """The age and size of a topic's copied records. The sizes are upper bounds."""
+
+    oldest_ms: int
+    largest_bytes: int
+    partition_bytes: int
+
+    @classmethod
+    def covering(cls, parts: Iterable[Extent]) -> Extent:
+        oldest, largest, sizes = zip(*parts, strict=True)
+        return cls(min(oldest), max(largest), max(sizes))
+
+
+def read_settings(client: ClusterClient, topics: Iterable[str]) -> tuple[dict[str, TopicSettings], dict[str, ApiError]]:
+    """Return the settings of the topics, and the errors of those that the brokers refuse. Raises OSError."""
+    found, refused = {}, {}
+    for result in describe_configs(client, TOPIC_RESOURCE, sorted(topics)):
+        name, code = result.resource_name, ErrorCode.of(result.error_code)
+        if code:
+            refused[name] = ApiError(code, f"configs of {name}: {result.error_message or code.name}")
+        else:
+            found[name] = TopicSettings.of(result.configs)
+    return found, refused
+
+
+def settings_of(client: ClusterClient, topic: str) -> TopicSettings:
+    """Return the settings of one topic. Raises ApiError and OSError."""
+    found, refused = read_settings(client, [topic])
+    if refused:
+        raise refused[topic]
+    return found[topic]
+
+
+def default_settings(client: ClusterClient, topic: str) -> dict[str, str]:
+    """Return what a new topic of this name would inherit; nothing if it exists, or if the login may not know."""
+    trial = CreatableTopic(name=topic, num_partitions=1, replication_factor=BROKER_DEFAULT)
+    request = CreateTopicsRequest(topics=[trial], timeout_ms=_TIMEOUT_MS, validate_only=True)
+    (result,) = client.call_controller(request).topics
+    return TopicSettings.of(result.configs or ()).inherited
+
+
+def left_out(settings: Mapping[str, str], extent: Extent | None, replicas: int, now_ms: int) -> dict[str, str]:
+    """Return the settings that a copy must not get, each with the reason. Without an extent, any retention is safe."""
+    reasons = {name: "it belongs to the old cluster" for name in settings if name.startswith(_OF_THE_CLUSTER)}
+    if int(settings.get("min.insync.replicas", 1)) > replicas:
+        reasons["min.insync.replicas"] = f"the topic's replication factor is {replicas}"
+    if extent is not None and settings.get(POLICY) != "compact":
+        for name, needed in ((RETENTION_MS, now_ms - extent.oldest_ms), (RETENTION_BYTES, extent.partition_bytes)):
+            if 0 <= int(settings.get(name, UNLIMITED)) <= needed:
+                reasons[name] = "it would delete restored records"
+    return reasons
+
+
+def for_copy(
+    settings: TopicSettings, present: Mapping[str, str], extent: Extent | None, replicas: int, now_ms: int
+) -> tuple[dict[str, str], dict[str, str]]:
+    """Return what to set on a copy that has the `present` settings in effect, and the reasons of `left_out`.
+
+    A retention that is withheld becomes unlimited, because the target's default could delete the records as well.
+    """
+    reasons = left_out(settings.in_effect, extent, replicas, now_ms)
+    wanted = {name: value for name, value in settings.to_set(present).items() if name not in reasons}
+    return wanted | {name: UNLIMITED for name in (RETENTION_MS, RETENTION_BYTES) if name in reasons}, reasons
+
+
+def apply_settings(client: ClusterClient, topic: str, settings: Mapping[str, str]) -> dict[str, str]:
+    """Set a topic's settings, and return those that the brokers refuse, with reasons. Raises ApiError and OSError."""
+
+    def refusal(*names: str) -> str | None:
+        code, message = alter_configs(client, TOPIC_RESOURCE, topic, [(name, settings[name]) for name in names])
+        return (message or ErrorCode.of(code).name) if code else None
+
+    if not settings or refusal(*settings) is None:
+        return {}
+    # A retention may be harmless only under its policy.
+    together = [name for name in (POLICY, RETENTION_MS, RETENTION_BYTES) if name in settings]
+    steps = [*([name] for name in settings if name not in together), together]
+    return {name: reason for names in steps if names and (reason := refusal(*names)) for name in names}
