@@ -19,7 +19,7 @@ import zstandard
 
 from odradek.log.errors import RecordTooLargeError, UnknownCompressionError
 from odradek.log.records.batch import Buffer
-from odradek.log.records.compression.expansion import Pieces, expand
+from odradek.log.records.compression.expansion import MAGIC_0, STORED, Pieces, expand
 from odradek.log.records.compression.readers import (
     LZ4_BLOCK,
     LZ4_HEADER,
@@ -96,7 +96,7 @@ def decompress(codec: int, data: Buffer, limit: int = DECOMPRESSION_LIMIT, *, ch
     """
     if codec_for(codec) is Codec.NONE:
         return bytes(data)
-    plain = expand(Reader(memoryview(data)), codec, limit, codec == Codec.LZ4 and check_lz4_header, False)
+    plain = expand(Reader(memoryview(data)), codec, limit, STORED if check_lz4_header else MAGIC_0, False)
     if plain is None:
         raise too_large(limit)
     return plain
@@ -104,7 +104,7 @@ def decompress(codec: int, data: Buffer, limit: int = DECOMPRESSION_LIMIT, *, ch
 
 def pieces_of(codec: int, data: Buffer, limit: int) -> Iterator[Buffer]:
     """What `decompress` joins, for a codec other than none. Raises DecompressionError and OverLimit."""
-    pieces = Pieces(Reader(memoryview(data)), codec, limit, codec == Codec.LZ4)
+    pieces = Pieces(Reader(memoryview(data)), codec, limit, STORED)
     while (piece := pieces.next()) is not None:
         yield memoryview(piece)
 

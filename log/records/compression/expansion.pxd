@@ -5,7 +5,7 @@ cimport odradek.log.records.slices_in_c as slices
 from odradek.log.records.core cimport Reader
 
 cdef int64_t _FREE_PIECES, _BYTES_PER_PIECE, _GZIP, _SNAPPY, _LZ4, _ZSTD, _MAX_PIECE, _LZ4_BLOCK
-cdef int64_t _XERIAL_MAGIC, _PLAIN_LZ4, _MAX_COPIED
+cdef int64_t _XERIAL_MAGIC, _PLAIN_LZ4, _MAX_COPIED, _PRODUCED, _MAGIC_0
 cdef int64_t _ZSTD_MAGIC, _ZSTD_SKIPPABLE, _ZSTD_LONGEST_HEADER, _ZSTD_LAST, _ZSTD_TYPE, _ZSTD_ONE_BYTE
 cdef int64_t _ZSTD_BLOCK, _ZSTD_MAX_KEPT
 cdef object _snappy_block, _lz4_block, _zstd_parameters, _zstd_header_size, _ZSTD_UNKNOWN_SIZE
@@ -15,11 +15,11 @@ cdef object _snappy_block, _lz4_block, _zstd_parameters, _zstd_header_size, _ZST
 @cython.no_gc
 cdef class Pieces:
     cdef Reader reader
-    cdef int64_t start, codec, limit, block_max, lowest_kept
-    cdef bint checks_headers, has_checksums
+    cdef int64_t start, codec, limit, origin, block_max, lowest_kept
+    cdef bint has_checksums, ends_with_checksum, had_empty_block
     cdef object stream, rest, context, frame
 
-    cdef int open(self, Reader reader, int64_t codec, int64_t limit, bint checks_headers) except -1
+    cdef int open(self, Reader reader, int64_t codec, int64_t limit, int64_t origin) except -1
     cpdef object next(self)
 
     @cython.locals(parts=list, size=int64_t, index=Py_ssize_t)
@@ -57,4 +57,4 @@ cdef class Pieces:
 
 
 @cython.locals(pieces=Pieces)
-cpdef object expand(Reader reader, int64_t codec, int64_t limit, bint checks_headers, bint is_quick)
+cpdef object expand(Reader reader, int64_t codec, int64_t limit, int64_t origin, bint is_quick)

@@ -30,6 +30,10 @@ if TYPE_CHECKING:
 
 QUICK_LIMIT = 1024 * 1024
 """A limit up to this marks a caller that must not be delayed, such as the event loop."""
+STORED, PRODUCED, MAGIC_0 = 0, 1, 2
+"""Where a payload comes from. A produced one must be readable by Java's clients, whereas a stored one is read as well
+as possible. The writers of magic 0 computed the checksum of lz4's header over the wrong bytes."""
+_PRODUCED, _MAGIC_0 = PRODUCED, MAGIC_0
 # A quick caller gets so many pieces, and one more for each so many bytes of output.
 _FREE_PIECES, _BYTES_PER_PIECE = 4, 2048
 
@@ -55,19 +59,19 @@ _FAULTS = InvalidRecordError, cramjam.DecompressionError, lz4.block.LZ4BlockErro
 class Pieces:
     """The expanded bytes of what remains for `reader`, at least one piece for each frame or block.
 
-    Raises DecompressionError for a damaged payload, and OverLimit within one block of `limit`. With `checks_headers`
-    it refuses the stream headers of snappy and the frame header of lz4 that Java's readers refuse.
+    Raises DecompressionError for a damaged payload, and OverLimit within one block of `limit`. `origin` is STORED,
+    PRODUCED or MAGIC_0.
     """
 
-    def __init__(self, reader: Reader, codec: int, limit: int, checks_headers: bool) -> None:
-        self.open(reader, codec, limit, checks_headers)
+    def __init__(self, reader: Reader, codec: int, limit: int, origin: int) -> None:
+        self.open(reader, codec, limit, origin)
 
-    def open(self, reader: Reader, codec: int, limit: int, checks_headers: bool) -> None:
+    def open(self, reader: Reader, codec: int, limit: int, origin: int) -> None:
         self.reader = reader
         self.start = reader.at
         self.codec = codec
         self.limit = limit
-        self.checks_headers = checks_headers
+        self.origin = origin
         self.stream: Iterator[Buffer] | None = None
         self.rest: memoryview | None = None
         if codec == _GZIP:
@@ -164,7 +168,7 @@ class Pieces:
         return b""
 
     def _end_xerial_header(self, has_magic: bool) -> None:
-        if (self.reader.fixed(8) >> 32 < 1 or not has_magic) and self.checks_headers:
+        if (self.reader.fixed(8) >> 32 < 1 or not has_magic) and self.origin == _PRODUCED:
             raise DecompressionError("snappy: a stream header has an unknown magic number or version")
 
     def _snappy(self, size: int) -> Buffer | None:
@@ -185,19 +189,25 @@ class Pieces:
         return self._next_snappy()
 
     def _next_lz4(self) -> Buffer | None:
-        """One frame. Kafka's reader does not check a content checksum, and looks at nothing behind the end mark."""
+        """One frame. Kafka's reader skips a content checksum unchecked, and ends at an empty stored block too."""
         reader = self.reader
         if reader.at == self.start:
             self.block_max = _LZ4_BLOCK
-            self.has_checksums = False
+            self.has_checksums = self.ends_with_checksum = self.had_empty_block = False
             if (header := reader.fixed(7)) != _PLAIN_LZ4:
                 reader.skip(8 if header >> 16 & 0x08 else 0)  # the content size
-                layout = lz4_header(reader.bytes_at(self.start, reader.at - self.start), self.checks_headers)
-                self.block_max, self.has_checksums = layout
+                layout = lz4_header(reader.bytes_at(self.start, reader.at - self.start), self.origin != _MAGIC_0)
+                self.block_max, self.has_checksums, self.ends_with_checksum = layout
         word = self._little_endian(4)
         if not word:
+            if self.ends_with_checksum and self.origin == _PRODUCED:
+                reader.skip(4)
             return None
         size = word & 0x7FFFFFFF
+        if not size:
+            self.had_empty_block = True
+        elif self.had_empty_block and self.origin == _PRODUCED:
+            raise DecompressionError("lz4: data follows an empty block")
         if size > self.block_max:
             raise DecompressionError("lz4: invalid block length")
         piece = self._take(size)
@@ -263,8 +273,8 @@ class Pieces:
         return word
 
 
-def expand(reader: Reader, codec: int, limit: int, checks_headers: bool, is_quick: bool) -> bytes | None:
+def expand(reader: Reader, codec: int, limit: int, origin: int, is_quick: bool) -> bytes | None:
     """`Pieces.join` in one call."""
     pieces = Pieces.__new__(Pieces)  # so the compiled form packs no arguments
-    pieces.open(reader, codec, limit, checks_headers)
+    pieces.open(reader, codec, limit, origin)
     return pieces.join(is_quick)

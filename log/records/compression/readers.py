@@ -79,8 +79,8 @@ def xxh32(data: Buffer) -> int:
 
 
 @lru_cache(1024)
-def lz4_header(header: bytes, check: bool) -> tuple[int, bool]:
-    """The block size, and whether blocks carry checksums."""
+def lz4_header(header: bytes, check: bool) -> tuple[int, bool, bool]:
+    """The block size, whether blocks carry checksums, and whether the content's follows the end mark."""
     if header[:4] != _LZ4_MAGIC:
         raise DecompressionError("lz4: invalid frame magic number")
     flags, descriptor = header[4], header[5]
@@ -95,4 +95,4 @@ def lz4_header(header: bytes, check: bool) -> tuple[int, bool]:
         raise DecompressionError(f"lz4: unknown block size code {descriptor >> 4}")
     if check and header[-1] != (xxh32(header[4:-1]) >> 8) & 0xFF:
         raise DecompressionError("lz4: wrong header checksum")
-    return block_max, bool(flags & 0x10)
+    return block_max, bool(flags & 0x10), bool(flags & 0x04)

@@ -10,7 +10,7 @@ from odradek.log.records.budget import Budget, TooCostlyError
 from odradek.log.records.checked import CheckedBatch, unread
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.compression.codecs import too_large
-from odradek.log.records.compression.expansion import QUICK_LIMIT, expand
+from odradek.log.records.compression.expansion import PRODUCED, QUICK_LIMIT, expand
 from odradek.log.records.core import Reader
 from odradek.platform.compiled import is_compiled
 
@@ -114,8 +114,7 @@ def expand_within(budget: Budget, codec: int, payload: Reader) -> bytes:
         limit = max(left, _SMALL_EXPANSION * min(payload.end - payload.at, _SMALL_BYTES))
     highest, spent = budget.decompression_limit, limit  # an attempt that fails may have done all of that
     try:
-        # Only a leader checks snappy's headers, so that such a batch stays readable where it is stored.
-        plain = expand(payload, codec, limit, True, limit <= _QUICK_LIMIT and limit < highest)
+        plain = expand(payload, codec, limit, PRODUCED, limit <= _QUICK_LIMIT and limit < highest)
         if plain is None:
             raise too_large(limit) if limit >= highest else TooCostlyError
         spent = len(plain)

@@ -7,7 +7,7 @@ from odradek.log.records.core cimport Reader, Writer
 
 cdef int64_t _LENGTH, _EPOCH, _MAGIC, _CRC, _ATTRIBUTES, _DELTA, _TIMESTAMP, _PRODUCER, _COUNT
 cdef int64_t _OVERHEAD, _MIN_MESSAGE, _ORDER_FIELDS, _HEADER, _MAX_INT64, _TWO_TO_32, _SMALL_BATCH
-cdef int64_t _LZ4, _LIMIT
+cdef int64_t _STORED, _LIMIT
 cdef const unsigned char[::1] _RESTART
 
 

@@ -14,7 +14,7 @@ from odradek.log.errors import InvalidRecordError
 from odradek.log.records import slices
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT, too_large
-from odradek.log.records.compression.expansion import expand
+from odradek.log.records.compression.expansion import STORED, expand
 from odradek.log.records.core import Reader, Writer
 from odradek.log.records.old_formats import LegacyBatch
 
@@ -28,7 +28,7 @@ _LENGTH, _EPOCH, _MAGIC, _CRC, _ATTRIBUTES, _DELTA, _TIMESTAMP, _PRODUCER, _COUN
 _OVERHEAD, _MIN_MESSAGE, _ORDER_FIELDS, _HEADER = 12, 26, 27, 61
 _MAX_INT64 = 0x7FFFFFFFFFFFFFFF
 _TWO_TO_32 = 0x100000000
-_LZ4, _LIMIT = 3, STORED_DECOMPRESSION_LIMIT
+_STORED, _LIMIT = STORED, STORED_DECOMPRESSION_LIMIT
 
 _SMALL_BATCH = 2048
 """Copying so many bytes costs less than a call of the checksum's library."""
@@ -242,7 +242,7 @@ class Columns:
                 records += chunk.int32(at + _COUNT)
                 if attributes & 7 and size > _HEADER:
                     reader.seek(at + _HEADER, at + size)
-                    plain = expand(reader, attributes & 7, _LIMIT, attributes & 7 == _LZ4, False)
+                    plain = expand(reader, attributes & 7, _LIMIT, _STORED, False)
                     if plain is None:
                         raise too_large(_LIMIT)
                     parts.append(plain)

@@ -14,7 +14,7 @@ from odradek.log.errors import DecompressionError
 from odradek.log.records import core
 from odradek.log.records.compression import expansion
 from odradek.log.records.compression.codecs import compress, decompress, pieces_of
-from odradek.log.records.compression.expansion import QUICK_LIMIT
+from odradek.log.records.compression.expansion import MAGIC_0, QUICK_LIMIT
 from odradek.log.records.compression.readers import LZ4_HEADER, MAX_PIECE, XERIAL_HEADER, OverLimit
 from tests.support.compressed_payloads import FRAMINGS
 from tests.support.loops import interpreted
@@ -28,7 +28,7 @@ def text(size, seed=0):
 
 
 def expanded(codec, payload, limit, thorough=False, forms=(core, expansion)):
-    return forms[1].expand(forms[0].Reader(payload), codec, limit, False, limit <= QUICK_LIMIT and not thorough)
+    return forms[1].expand(forms[0].Reader(payload), codec, limit, MAGIC_0, limit <= QUICK_LIMIT and not thorough)
 
 
 def unframed_snappy(payload):

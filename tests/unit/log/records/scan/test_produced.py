@@ -16,7 +16,7 @@ from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import HEADER_SIZE, RecordBatch
 from odradek.log.records.budget import Budget, TooCostlyError
 from odradek.log.records.compression.codecs import Codec, decompress
-from odradek.log.records.compression.readers import XERIAL_HEADER, XERIAL_MAGIC
+from odradek.log.records.compression.readers import LZ4_HEADER, LZ4_STORED, XERIAL_HEADER, XERIAL_MAGIC, xxh32
 from odradek.log.records.record import BatchBuilder
 from odradek.log.records.scan import produced
 from odradek.log.records.scan.produced import scan
@@ -138,6 +138,31 @@ def test_a_snappy_header_that_java_cannot_read_is_refused_and_stays_readable_if_
         data[8:12] = (len(data) - 12).to_bytes(4)
         assert (scanned(scan, data, 1 << 20, 0) is DecompressionError) == (header in headers)
         assert decompress(Codec.SNAPPY, headers + blocks) == decompress(Codec.SNAPPY, intact[HEADER_SIZE:])
+
+
+@pytest.mark.parametrize(
+    ("flags", "blocks", "tail", "is_refused"),
+    [
+        (0x60, "er", 4, True),
+        (0x60, "her", 4, True),
+        (0x64, "r", 4, True),
+        (0x64, "r", 7, True),
+        (0x60, "re", 4, False),
+        (0x60, "hree", 4, False),
+        (0x64, "r", 8, False),
+    ],
+)
+def test_an_lz4_frame_that_java_cannot_read_is_refused_and_stays_readable_if_stored(flags, blocks, tail, is_refused):
+    """Its stored blocks are empty, the head of the records, or their rest. 0x04 declares a checksum behind the end."""
+    intact = bytes(batch([bytes(50)], codec=Codec.LZ4))
+    plain, cut = decompress(Codec.LZ4, intact[HEADER_SIZE:]), 9 * ("h" in blocks)
+    frame = LZ4_HEADER[:4] + bytes([flags, 0x40, xxh32(bytes([flags, 0x40])) >> 8 & 0xFF])
+    for content in map({"e": b"", "h": plain[:cut], "r": plain[cut:]}.get, blocks):
+        frame += (len(content) | LZ4_STORED).to_bytes(4, "little") + content
+    data = bytearray(intact[:HEADER_SIZE] + frame + bytes(tail))
+    data[8:12] = (len(data) - 12).to_bytes(4)
+    assert (scanned(scan, data, 1 << 20, 0) is DecompressionError) == is_refused
+    assert decompress(Codec.LZ4, data[HEADER_SIZE:]) == plain
 
 
 def test_a_scan_keeps_nothing():
