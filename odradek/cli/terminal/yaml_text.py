@@ -13,14 +13,13 @@ from odradek.network.inputs.json_text import RoundedFloat
 # PyYAML quotes only what it would misread itself, and so not `1e3`, `0o17` or `y`.
 _PLAIN = re.compile(r"(?!(?:null|true|false|y|n|nan|inf)$)[a-z_][a-z0-9_./-]*", re.IGNORECASE | re.ASCII)
 _NUMBER = re.compile(r"(-?\d+)(\.\d+)?(?:e([+-])?(\d+))?", re.IGNORECASE)
-_UNLIMITED = -1
 
 
-class _Dumper(yaml.CSafeDumper):
-    """`consume` prints a document for each record, which takes libyaml 33 µs and the dumper in Python 200 µs."""
+class _Dumper(yaml.SafeDumper):
+    """Writes values as JSON has them. PyYAML's dumper in C is faster, but is absent where libyaml is."""
 
     def represent_data(self, data: object) -> yaml.Node:
-        """As JSON has it: no tags, no aliases, and text for keys and for all other types."""
+        """A node without tags or aliases, with text for keys and for all other types."""
         match data:
             case dict():
                 return self.represent_mapping(self.DEFAULT_MAPPING_TAG, [(str(key), data[key]) for key in data])
@@ -39,8 +38,7 @@ class _Dumper(yaml.CSafeDumper):
         text = str(data)
         if _PLAIN.fullmatch(text):
             return self.represent_str(text)
-        # The dumper would refuse to encode half a surrogate pair, but libyaml escapes one.
-        return self.represent_scalar(self.DEFAULT_SCALAR_TAG, text and text.encode(errors="surrogatepass"), '"')
+        return self.represent_scalar(self.DEFAULT_SCALAR_TAG, text, '"')
 
 
 def _with_point_and_sign(number: re.Match[str]) -> str:
@@ -51,4 +49,4 @@ def _with_point_and_sign(number: re.Match[str]) -> str:
 
 def to_yaml(value: object) -> str:
     """A document of block style that ends with a line break, and has no character that controls a terminal."""
-    return escaped_json(yaml.dump(value, Dumper=_Dumper, allow_unicode=True, width=_UNLIMITED))
+    return escaped_json(yaml.dump(value, Dumper=_Dumper, allow_unicode=True, width=math.inf))

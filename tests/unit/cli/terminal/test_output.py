@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import math
+import subprocess
+import sys
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any
@@ -48,6 +50,12 @@ def test_yaml_has_no_tags_aliases_or_control_characters_and_keeps_digits() -> No
 
 def test_yaml_of_the_deepest_value() -> None:
     assert to_yaml(json.loads('{"a":' * MAX_DEPTH + "1" + "}" * MAX_DEPTH)).count("a:") == MAX_DEPTH
+
+
+def test_yaml_needs_no_libyaml_and_folds_no_line() -> None:
+    program = "import sys; sys.modules['yaml._yaml'] = None; from odradek.cli.terminal.yaml_text import to_yaml\n"
+    program += "print(to_yaml({'a': 'b ' * 99}), end='')"
+    assert subprocess.check_output([sys.executable, "-c", program], text=True, timeout=60) == f'a: "{"b " * 99}"\n'
 
 
 def test_nan() -> None:
