@@ -147,7 +147,7 @@ class KafkaContainer:
         return self
 
     def with_env_file(self, env_file: str | os.PathLike[str]) -> KafkaContainer:
-        """Read variables from a `.env` file."""
+        """Read variables from a `.env` file, with python-dotenv. A name without a value is omitted."""
         return self.with_envs(**read_env_file(env_file))
 
     def with_bind_ports(self, container: str | int, host: str | int | None = None) -> KafkaContainer:

@@ -9,13 +9,13 @@ import io
 import os
 import re
 import warnings
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path, PurePosixPath
 
 from odradek.container.configuration import names
 from odradek.container.configuration.variables import joined_lines
 from odradek.errors import ClusterError
-from odradek.network.inputs.text_files import DOTENV, MAX_BYTES, read_text
+from odradek.network.inputs.text_files import DOTENV, read_text
 
 _OF_LISTENER = "listener.name."
 # The cluster decides where its broker listens and keeps its data, and which mode it runs in.
@@ -31,51 +31,14 @@ _SECURITY_OPTION = re.compile(r"-D(java\.security\.(?:auth\.|krb5\.)[\w.]+|javax
 _USE_SECURITY = 'or use KafkaContainer(security="SASL_SSL")'
 _USE_JAAS = "set KAFKA_LISTENER_NAME_<LISTENER>_<MECHANISM>_SASL_JAAS_CONFIG"
 _USE_STORES = "set KAFKA_SSL_KEYSTORE_LOCATION, KAFKA_SSL_TRUSTSTORE_LOCATION and their _PASSWORD variables"
-_MAX_BLANKS = 1000
-"""python-dotenv takes quadratic time for a run of them: 0.3 s for 20,000."""
-_MARK = "\ud800"
-_LENIENT = re.compile(
-    r"""\\(?=[abfv]) | ['"](?=\#) | ^[^=\n]*+=[ \t]++(?=\#) | (?<=[^\S \t\n]) | (?=[^\S \t\n])""", re.X | re.M
-)
-"""A `_MARK` after each of these keeps python-dotenv from changing a value. It would put a backspace into "C:\\bin",
-cut `A="a"#b` and `A= #b` short, and strip a no-break space."""
-_VARIABLE = re.compile(r"\$\{([^}:$]*+)(?::-([^}]*+))?\}")
 
 
 def read_env_file(path: str | os.PathLike[str]) -> dict[str, str]:
-    """`NAME=value` lines, with comments, quotes, `export`, `${NAME}` and `${NAME:-default}`.
+    """The variables that python-dotenv finds in a file, except names without a value. Raises OSError and TextError."""
+    from dotenv import dotenv_values
 
-    Raises OSError, and ValueError with the number of a line that has another form.
-    """
-    text = read_text(path, DOTENV)
-    found: dict[str, str] = {}
-    expanded = 0
-
-    def value_of(used: re.Match[str]) -> str:
-        nonlocal expanded
-        value = found.get(used[1], os.environ.get(used[1], used[2] or ""))
-        if (expanded := expanded + len(value)) > MAX_BYTES:
-            raise ValueError(f"{os.fspath(path)}: its variables expand to more than {MAX_BYTES >> 20} MiB")
-        return value
-
-    for name, value in _entries(text, os.fspath(path)):
-        head, brace, tail = value.rpartition("}")  # an unclosed `${` would be searched to the end
-        found[name] = _VARIABLE.sub(value_of, head + brace) + tail
-    return found
-
-
-def _entries(text: str, path: str) -> Iterator[tuple[str, str]]:
-    """`dotenv_values` would only log a bad line, and has no limit on what variables expand to."""
-    from dotenv.parser import parse_stream
-
-    if " " * (_MAX_BLANKS + 1) in text.replace("\t", " "):
-        raise ValueError(f"{path}: it has more than {_MAX_BLANKS} blanks in a row")
-    for name, value, (entry, line), is_bad in parse_stream(io.StringIO(_LENIENT.sub(rf"\g<0>{_MARK}", text))):
-        if name is not None and value is not None:
-            yield name.replace(_MARK, ""), value.replace(_MARK, "")
-        elif is_bad or name is not None:
-            line += entry.removesuffix(entry.lstrip()).count("\n")  # the entry begins with the empty lines before it
-            raise ValueError(f"{path}, line {line}: expected NAME=value")
+    found = dotenv_values(stream=io.StringIO(read_text(path, DOTENV)))
+    return {name: value for name, value in found.items() if value is not None}
 
 
 def normalized(env: Mapping[str, object]) -> dict[str, str]:

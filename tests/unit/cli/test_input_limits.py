@@ -162,18 +162,6 @@ def test_a_million_continuation_lines():
     assert parse_properties("a=" + "b\\\n" * 1_000_000) == {"a": "b" * 1_000_000}
 
 
-def test_env_files_with_long_runs_and_growing_variables(tmp_path):
-    values = {"A": f"a{' ' * 1000}b", "B": "${" * 500_000, "C": "${:-" * 500_000}
-    (tmp_path / "env").write_text("".join(f"{name}={value}\n" for name, value in values.items()))
-    assert read_env_file(tmp_path / "env") == values
-    (tmp_path / "env").write_text(f"A=a{' ' * 500_000}b")
-    with pytest.raises(ValueError, match="more than 1000 blanks in a row"):
-        read_env_file(tmp_path / "env")
-    (tmp_path / "env").write_text("A=a\n" + "A=${A}${A}\n" * 30)
-    with pytest.raises(ValueError, match="expand to more than 64 MiB"):
-        read_env_file(tmp_path / "env")
-
-
 @pytest.mark.parametrize("size", [1, 3, 100])
 @pytest.mark.parametrize(
     ("data", "expected"),

@@ -204,13 +204,13 @@ def test_an_env_file_is_read_as_testcontainers_reads_it(tmp_path):
     assert KafkaContainer().with_env_file(file).env == dotenv_values(file)
 
 
-def test_an_env_file_keeps_backslashes_and_no_break_spaces(tmp_path):
-    (tmp_path / ".env").write_text('A="C:\\bin\\var"\nB=secret\xa0\nC= #1\n', "utf-8")
-    assert KafkaContainer().with_env_file(tmp_path / ".env").env == {"A": r"C:\bin\var", "B": "secret\xa0", "C": "#1"}
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_an_env_file_has_no_rules_of_its_own_and_a_name_without_a_value_is_omitted(tmp_path, encoding):
+    text = 'A="C:\\bin"\r\nB=secret\xa0\r\nNO_VALUE\r\nC="pass"#word\r\n'
+    (tmp_path / ".env").write_bytes(text.encode(encoding))
+    assert KafkaContainer().with_env_file(tmp_path / ".env").env == {"A": "C:\bin", "B": "secret", "C": "pass"}
 
 
-@pytest.mark.parametrize("line", ["NO_VALUE", 'B="unclosed', 'B="pass"#word'])
-def test_a_bad_env_file_names_the_line(tmp_path, line):
-    (tmp_path / ".env").write_text(f"A=1\n\n{line}\n")
-    with pytest.raises(ValueError, match="line 3: expected NAME=value"):
+def test_a_missing_env_file_is_an_error(tmp_path):
+    with pytest.raises(FileNotFoundError):
         KafkaContainer().with_env_file(tmp_path / ".env")
