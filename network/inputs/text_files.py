@@ -69,7 +69,7 @@ def decode(data: bytes, syntax: Syntax | None = None, encoding: str = "utf-8") -
     """
     import webencodings
 
-    if data.startswith(codecs.BOM_UTF16_LE) and _APPENDED.search(data):
+    if marked_encoding(data)[1] == "UTF-16LE" and _APPENDED.search(data):
         raise TextError("the file begins as UTF-16 and continues in another encoding; save each of its parts as UTF-8")
     text: str
     try:
@@ -91,3 +91,8 @@ def decode(data: bytes, syntax: Syntax | None = None, encoding: str = "utf-8") -
 def marked_encoding(data: bytes) -> tuple[bytes, str | None]:
     """The byte order mark that `data` begins with, and its encoding; `(b"", None)` without one."""
     return next(((mark, name) for mark, name in _MARKS if data.startswith(mark)), (b"", None))
+
+
+def may_become_mark(data: bytes) -> bool:
+    """Whether `data` is only the beginning of a byte order mark, so that `marked_encoding` needs more of a stream."""
+    return any(mark.startswith(data) and mark != data for mark, _ in _MARKS)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 from typing import BinaryIO
 
 import click
@@ -12,7 +11,7 @@ from odradek.cli.terminal.output import rows, say
 from odradek.client.admin.users import new_password
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
-from odradek.network.inputs.text_files import MAX_BYTES, TextError, decode
+from odradek.network.inputs.text_files import MAX_BYTES, TextError, decode, marked_encoding
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.alter_user_scram_credentials import (
@@ -97,7 +96,7 @@ def delete(user: str, bootstrap_server: str, mechanism: str) -> None:
 
 def _first_line(file: BinaryIO) -> str:
     data = file.readline(MAX_BYTES)
-    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+    if marked_encoding(data)[1] not in (None, "UTF-8"):
         data += file.read(MAX_BYTES)  # in UTF-16 a line does not end at its newline byte
     try:
         return decode(data).partition("\n")[0]

@@ -18,7 +18,7 @@ from typing import Any, BinaryIO, TypeGuard
 from odradek.client.errors import CommandError
 from odradek.network.inputs.json_text import parse_number
 from odradek.network.inputs.limits import LimitError, load_json
-from odradek.network.inputs.text_files import marked_encoding
+from odradek.network.inputs.text_files import marked_encoding, may_become_mark
 from odradek.platform.streams import wait_for_input
 from odradek.timer.plurals import counted
 
@@ -29,7 +29,6 @@ _KCAT_FIELDS = frozenset({
     "topic", "partition", "offset", "tstype", "ts", "broker", "headers", "key", "payload", "key_schema_id",
     "value_schema_id",
 })  # fmt: skip
-_LONGEST_MARKS = (codecs.BOM_UTF8, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)
 _BARE_RETURN = re.compile(rb"\r[^\r]")
 
 Headers = tuple[tuple[str, bytes | None], ...]
@@ -106,7 +105,7 @@ class LineReader:
         self.is_finished = not data
         if self._head is not None:
             data = self._head = self._head + data
-            if not self.is_finished and any(each.startswith(data) and each != data for each in _LONGEST_MARKS):
+            if not self.is_finished and may_become_mark(data):
                 return b""
             self._head, (mark, encoding) = None, marked_encoding(data)
             if self._is_text and encoding not in (None, "UTF-8"):
