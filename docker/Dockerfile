@@ -25,7 +25,7 @@ RUN cd /opt/odradek/lib/python3*/site-packages \
     && /opt/odradek/bin/python -c 'import zstandard, lz4.block, lz4.frame, msgpack, cryptography.x509, re2, yaml, rich.progress'
 # 16 MB that a broker never loads.
 RUN cd /opt/odradek/lib/python3*/site-packages && rm -rf kazoo/tests zstandard/_cffi.* \
-    && find odradek/spark_jobs odradek/pytest_plugin odradek/platform/windows odradek/testing filelock cffi pycparser \
+    && find odradek/spark_jobs odradek/pytest_plugin odradek/platform/windows odradek/testing cffi pycparser \
         -name __pycache__ -prune -exec rm -rf {} +
 
 # The Compose cluster runs this stage: it names its volumes, and `down` would leave anonymous ones behind.

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
-
-from filelock import FileLock
 
 from odradek.cluster import Cluster, Fault, started
 from odradek.cluster.supervisor import Address, Connection
 from odradek.dev.unmocked import from_json, to_json
 from odradek.errors import ClusterError, InvalidFaultError
+from odradek.platform.files import locks
 
 _MAX_BYTES = 65_536
 
@@ -48,12 +48,12 @@ class SharedCluster(Cluster):
             tiered_storage=tiered_storage,
         )
         self._note = directory / f"{name}.json"
-        self._lock = FileLock(directory / f"{name}.lock")
+        self._lock_file = directory / f"{name}.lock"
         self.was_running = False
 
     def start(self, timeout: float | None = None) -> Cluster:
         """Join the cluster, or start it; all brokers serve when this returns."""
-        with self._lock:
+        with self._locked():
             self.was_running = self._join()
             if not self.was_running:
                 super().start(timeout)
@@ -77,9 +77,16 @@ class SharedCluster(Cluster):
         if self._process is not None:
             super().stop()  # it did not start
         elif self._connection is not None:
-            with self._lock:
+            with self._locked():
                 self._connection.leave()
                 self._connection = self._registry = None
+
+    @contextmanager
+    def _locked(self) -> Iterator[None]:
+        """Keeps the other processes from starting, joining or leaving the cluster."""
+        with self._lock_file.open("ab") as file:
+            locks.flock(file, locks.LOCK_EX)
+            yield
 
     def _join(self) -> bool:
         try:

@@ -182,6 +182,19 @@ def test_topic(kafka, kafka_topic, number, worker_id):
     assert len({address for _, address in lines}) == 1
 
 
+def test_the_fixtures_add_no_audit_hook(project: Path) -> None:
+    """One slows every `id()` of the user's tests, and so `copy.deepcopy`, and cannot be removed."""
+    source = """
+import sys
+added = []
+sys.addaudithook(lambda event, _: event == "sys.addaudithook" and added.append(event))
+
+def test_plain(kafka):
+    assert (added, "filelock" in sys.modules) == ([], False)
+"""
+    assert "1 passed" in run_pytest(project, source)
+
+
 def test_the_log_of_a_failed_test_is_in_its_report(project: Path) -> None:
     source = """
 def test_before(kafka):

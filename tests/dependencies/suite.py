@@ -21,7 +21,6 @@ SUITE = {
     "webencodings": ["tests/unit/network/inputs/test_text_files.py"],
     "python-dotenv": ["tests/unit/testing/test_kafka_container.py"],
     "pyyaml": ["tests/unit/cli/terminal/test_output.py"],
-    "filelock": ["tests/cluster/test_pytest_plugin.py::test_workers_share_one_broker"],
     "pywin32": [],  # the suite `windows` tests the lowest and the newest versions of these two
     "psutil": [],
     "confluent-kafka": [_SMOKE],

@@ -156,8 +156,7 @@ def _age(path: Path) -> float:
 
 
 def _is_locked(fd: int) -> bool:
-    """The probe is a shared lock, which filelock lacks: two that probed with it took a quarter of each other's probes
-    for a living owner."""
+    """Whether the owner of a note still runs. The probe is a shared lock, so that no probe sees another as owner."""
     try:
         locks.flock(fd, locks.LOCK_SH | locks.LOCK_NB)
     except BlockingIOError:

@@ -182,11 +182,7 @@ class RuleFile:
 
     @contextlib.contextmanager
     def locked(self) -> Iterator[int]:
-        """Keep all others from changing the rules.
-
-        Brokers wait here while they handle requests, so the kernel wakes them. filelock polls: with three processes,
-        one turn in a hundred waited 100 ms, against 4 ms.
-        """
+        """Keep all others from changing the rules."""
         with self._armed.open("r+b") as file:
             locks.flock(file, locks.LOCK_EX)
             yield file.fileno()

@@ -74,7 +74,7 @@ from odradek.spark_jobs import lag_metrics, segments, source
 print({decompress(codec, compress(codec, b"abc")) for codec in Codec})
 print(decompress(Codec.LZ4, lz4.frame.compress(b"abc", block_linked=False, block_checksum=True)))
 """
-    others = ("xxhash", "zlib_ng", "prometheus_client", "yaml", "dotenv", "filelock", "rich", "kazoo", "msgpack")
+    others = ("xxhash", "zlib_ng", "prometheus_client", "yaml", "dotenv", "rich", "kazoo", "msgpack")
     done = run(bare_python(tmp_path, without=others), "-c", code, cwd=tmp_path, PYTHONPATH=archive)
     assert done.stdout == "{b'abc'}\nb'abc'\n", done.stderr
 
