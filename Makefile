@@ -77,8 +77,8 @@ export ODRADEK_OBJECTS ?= $(CURDIR)/build/objects
 CACHING := PYTHONDONTWRITEBYTECODE=
 INSTALL := $(CACHING) PIP_COMPILE=0 $(BIN)/python -m pip install --quiet --disable-pip-version-check
 # These print requirements: those of pyproject.toml, and those of the built package, to which hatch_build.py may add one.
-DECLARED := import tomllib; p = tomllib.load(open("pyproject.toml", "rb"))["project"]; \
-	print(*p["dependencies"], *p["optional-dependencies"]["dev"], sep="\n")
+DECLARED := import tomllib; p = tomllib.load(open("pyproject.toml", "rb")); \
+	print(*p["tool"]["hatch"]["metadata"]["hooks"]["custom"]["dependencies"], *p["project"]["optional-dependencies"]["dev"], sep="\n")
 BUILT := from importlib.metadata import requires; print(*requires("odradek"), sep="\n")
 install_printed = $(BIN)/python -c '$(1)' >$(VENV)/requirements.txt && $(INSTALL) --requirement $(VENV)/requirements.txt
 

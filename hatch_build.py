@@ -1,7 +1,7 @@
-"""Build hook: compiles the hot loops if that is possible, and otherwise leaves the wheel pure Python.
+"""Build hooks: one compiles the hot loops if that is possible, and otherwise leaves the wheel pure Python.
 
-It also adds the `regex` extra to the dependencies where that has wheels: no environment marker can exclude musl.
-As a script, it brings the library of a checkout up to date. `odradek/platform/compiled.py` loads the library.
+The other adds the `regex` extra to the dependencies where that has wheels: no environment marker can exclude musl.
+As a script, this file brings the library of a checkout up to date. `odradek/platform/compiled.py` loads the library.
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ from pathlib import Path
 from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
-from packaging.tags import platform_tags
+from hatchling.metadata.plugin.interface import MetadataHookInterface
+from packaging.tags import interpreter_version, platform_tags
 
 ROOT = Path(__file__).absolute().parent
 FOLDER = "odradek/platform"
@@ -207,13 +208,13 @@ def _replace(path: Path, content: bytes) -> None:
 
 
 def build_loops(folder: Path) -> list[Path]:
-    """Puts the library and its manifest in `folder` in place of any earlier ones. Raises CompileError."""
+    """Puts the library and its manifest in `folder` in place of those of other sources. Raises CompileError."""
     files = loop_sources()
     text = _compiled.manifest_of(files)
     library, manifest = folder / _compiled.library_of(text), folder / _compiled.MANIFEST
     compile_loops(files, library)
     _replace(manifest, text.encode())
-    for earlier in set(folder.glob("loops-*.so")) - {library}:
+    for earlier in set(folder.glob("loops-*.so")) - set(folder.glob(f"loops-{text.split()[0]}-cpython3*.so")):
         earlier.unlink(missing_ok=True)
     return [library, manifest]
 
@@ -236,6 +237,17 @@ def has_re2_wheel(platforms: Iterable[str], *, is_free_threaded: bool) -> bool:
     return not is_free_threaded and any(re.fullmatch(_RE2_PLATFORMS, each) for each in platforms)
 
 
+class DependenciesHook(MetadataHookInterface):
+    """Sets the dependencies. They are declared as dynamic, because uv reads static ones without building a wheel."""
+
+    def update(self, metadata: dict[str, Any]) -> None:
+        metadata["dependencies"] = list(self.config["dependencies"])
+        if has_re2_wheel(platform_tags(), is_free_threaded=_IS_FREE_THREADED):
+            # A lock file that is made here may be installed on Windows.
+            regex = metadata["optional-dependencies"]["regex"]
+            metadata["dependencies"] += [f"{each}; sys_platform != 'win32'" for each in regex]
+
+
 class LoopsHook(BuildHookInterface):  # type: ignore[type-arg]
     def dependencies(self) -> list[str]:
         return tools(platform_tags())
@@ -243,8 +255,6 @@ class LoopsHook(BuildHookInterface):  # type: ignore[type-arg]
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         if version == "editable" and not Path(self.root, ".editable", "odradek", "log").is_dir():
             self.app.abort(_NO_LINKS)
-        if has_re2_wheel(platform_tags(), is_free_threaded=_IS_FREE_THREADED):
-            build_data["dependencies"] += self.metadata.core.optional_dependencies["regex"]
         self._scratch = tempfile.TemporaryDirectory()
         try:
             built = build_loops(ROOT / FOLDER if version == "editable" else Path(self._scratch.name))
@@ -254,7 +264,7 @@ class LoopsHook(BuildHookInterface):  # type: ignore[type-arg]
         if version != "editable":
             # A manylinux or musllinux tag would promise more than a local build can.
             platform = next(tag for tag in platform_tags() if not tag.startswith(("manylinux", "musllinux")))
-            build_data["tag"] = f"cp311-abi3-{platform}"
+            build_data["tag"] = f"cp{interpreter_version()}-abi3-{platform}"
             build_data["pure_python"] = False
             build_data["force_include"] |= {str(each): f"{FOLDER}/{each.name}" for each in built}
 

@@ -27,11 +27,12 @@ _CHECK = "import sys; from odradek.platform.compiled import slower_notice; sys.e
 
 def libraries(sources: Path, extras: str) -> list[str]:
     """The requirements of Odradek with these extras, which may be written as `a,b [c]`."""
-    project = tomllib.loads((sources / "pyproject.toml").read_text("utf-8"))["project"]
-    known, names = project["optional-dependencies"], re.findall(r"[\w-]+", extras)
+    declared = tomllib.loads((sources / "pyproject.toml").read_text("utf-8"))
+    required = declared["tool"]["hatch"]["metadata"]["hooks"]["custom"]["dependencies"]
+    known, names = declared["project"]["optional-dependencies"], re.findall(r"[\w-]+", extras)
     if unknown := [name for name in names if name not in known]:
         sys.exit(f"EXTRAS: there is no extra {unknown[0]}; choose from {', '.join(known)}")
-    return [*project["dependencies"], *(each for name in names for each in known[name])]
+    return [*required, *(each for name in names for each in known[name])]
 
 
 def prebuilt_wheel(sources: Path, wheelhouse: Path) -> Path | None:

@@ -35,6 +35,7 @@ MANIFEST = "loops.txt"
 RUNTIME = "odradek.platform.cython_runtime"
 """The module of the library that has the code which Cython would otherwise repeat in every loop."""
 
+_MINOR, _OLDEST_MINOR = sys.version_info.minor, 11
 _FOLDER = os.path.dirname(__file__)
 _PACKAGE = os.path.dirname(_FOLDER)
 _INSTALL = "install Odradek here with pip's --force-reinstall and --no-cache-dir; -v shows what keeps it from compiling"
@@ -72,13 +73,22 @@ def manifest_of(files: dict[str, bytes]) -> str:
     return "\n".join([digest, RUNTIME, *modules, ""])
 
 
-def library_of(manifest: str) -> str:
-    """The name of the file that has these sources, compiled for this kind of machine and interpreter."""
+def library_of(manifest: str, minor: int = _MINOR) -> str:
+    """The name of the file that has these sources, compiled by Python 3.`minor` for this kind of machine."""
     machine = "any"
     if sys.platform != "win32":
         machine = os.uname().machine
-    python = sys.implementation.name + getattr(sys, "abiflags", "")
+    python = f"{sys.implementation.name}3{minor}{getattr(sys, 'abiflags', '')}"
     return f"loops-{manifest.split()[0]}-{python}-{sys.platform}-{machine}.abi3.so"
+
+
+def loadable_libraries(manifest: str) -> list[str]:
+    """The names of the files with these sources that this Python may load, the newest first.
+
+    A newer Python's would crash it despite the limited API: from 3.12 on, the headers return `False` and `None` without
+    taking a reference.
+    """
+    return [library_of(manifest, minor) for minor in range(_MINOR, _OLDEST_MINOR - 1, -1)]
 
 
 def _read(name: str) -> bytes:
@@ -86,16 +96,28 @@ def _read(name: str) -> bytes:
     return bytes(__spec__.loader.get_data(os.path.join(_FOLDER, name)))  # type: ignore[union-attr]
 
 
+def _read_first(names: list[str]) -> tuple[str, bytes]:
+    """The name and content of the first of these files that exists."""
+    for name in names:
+        with contextlib.suppress(OSError):
+            return name, _read(name)
+    raise FileNotFoundError("there is no library of this Python, nor of an older one")
+
+
 @contextlib.contextmanager
-def _as_file(library: str) -> Iterator[str]:
-    """Python loads nothing from a zip. An installed Odradek may have the same library; else it gets a private copy."""
+def _as_file(libraries: list[str]) -> Iterator[str]:
+    """The path of one of the libraries. Raises OSError if there is none.
+
+    Python loads nothing from a zip. An installed Odradek may have the same library; else it gets a private copy.
+    """
     for package in (_PACKAGE, *sys.modules["odradek"].__path__):
-        if os.path.exists(path := os.path.join(package, "platform", library)):
-            yield path
-            return
+        for library in libraries:
+            if os.path.exists(path := os.path.join(package, "platform", library)):
+                yield path
+                return
     import tempfile
 
-    content = _read(library)
+    library, content = _read_first(libraries)
     # Where the folder of temporary files is mounted with noexec, that of the zip may not be.
     is_barred = sys.platform == "linux" and os.statvfs(tempfile.gettempdir()).f_flag & os.ST_NOEXEC
     beside_zip = os.path.dirname(getattr(__spec__.loader, "archive", ""))
@@ -142,7 +164,7 @@ class Finder:
         if os.path.isdir(_PACKAGE) and _links() and self._manifest != manifest_of(installed_sources()):
             return "their sources have changed; repeat `pip install --editable .`, or run `make loops`"
         try:
-            with _as_file(library_of(self._manifest)) as path:
+            with _as_file(loadable_libraries(self._manifest)) as path:
                 self._specs = {name: _Loader(name, path).spec for name in self.modules}
         except (ImportError, OSError) as error:
             return f"no library of theirs loads on this platform ({error}); {_INSTALL}"

@@ -18,7 +18,7 @@ import tempfile
 import zipfile
 from pathlib import Path
 
-from odradek.platform.compiled import MANIFEST, installed_sources, library_of, manifest_of
+from odradek.platform.compiled import MANIFEST, installed_sources, loadable_libraries, manifest_of
 
 PACKAGES = ("client", "copying", "log", "network", "platform", "schemas", "spark_jobs", "timer")
 MODULES = ("pyspark_odradek.py", "pyspark_odradek_segments.py")
@@ -70,8 +70,9 @@ def build_zip(target: Path) -> int:
     # Even without the compiled loops, the manifest lets an executor use those of an installation with the same sources.
     manifest = manifest_of(installed_sources())
     files[f"odradek/platform/{MANIFEST}"] = manifest.encode()
-    if (loops := package / "platform" / library_of(manifest)).exists():
-        files[f"odradek/platform/{loops.name}"] = loops.read_bytes()
+    for name in loadable_libraries(manifest):
+        if (loops := package / "platform" / name).exists():
+            files[f"odradek/platform/{name}"] = loops.read_bytes()
     for library in LIBRARIES:
         modules = (each for each in importlib.resources.files(library).iterdir() if each.name.endswith(".py"))
         files |= {f"{library}/{each.name}": each.read_bytes() for each in modules}

@@ -8,13 +8,15 @@ from packaging.requirements import Requirement
 
 from tests.support.paths import ROOT
 
-PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+_DECLARED = tomllib.loads((ROOT / "pyproject.toml").read_text())
+PROJECT = _DECLARED["project"]
+DEPENDENCIES = _DECLARED["tool"]["hatch"]["metadata"]["hooks"]["custom"]["dependencies"]
 
 
 def runtime_requirements() -> list[Requirement]:
     """The base requirements and those of every extra except `test`."""
     extras = [line for name, lines in PROJECT["optional-dependencies"].items() if name != "test" for line in lines]
-    return [Requirement(line) for line in PROJECT["dependencies"] + extras]
+    return [Requirement(line) for line in DEPENDENCIES + extras]
 
 
 def lowest(requirement: Requirement) -> Requirement:

@@ -1,6 +1,7 @@
 """Installations with the loops compiled, and without."""
 
 import shutil
+import sys
 import zipfile
 
 import pytest
@@ -46,7 +47,7 @@ def test_the_source_distribution_has_the_types_and_nothing_compiled(unpacked):
 
 def test_with_a_compiler_the_wheel_is_compiled(wheel, environment):
     require_compiler()
-    assert "-cp311-abi3-" in wheel.name
+    assert f"-cp3{sys.version_info.minor}-abi3-" in wheel.name
     environment.install(wheel)
     assert environment.evaluate(FORM) == COMPILED
     assert environment.evaluate(FORM, ODRADEK_NO_EXTENSIONS="1") == INTERPRETED

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from tests.dependencies.requirements import PROJECT
+from tests.dependencies.requirements import DEPENDENCIES, PROJECT
 from tests.support.paths import ROOT
 from tests.support.prerequisites import require
 
@@ -20,7 +20,7 @@ def test_the_storage_tests_pass(tmp_path):
     subprocess.run(create, check=True)
     python = tmp_path / "env" / "bin" / "python"
     environment = {name: value for name, value in os.environ.items() if name != "PIP_CONSTRAINT"}
-    packages = [*PROJECT["dependencies"], *PROJECT["optional-dependencies"]["s3"], *TOOLS]
+    packages = [*DEPENDENCIES, *PROJECT["optional-dependencies"]["s3"], *TOOLS]
     subprocess.run([python, "-m", "pip", "install", "-q", *packages], check=True, env=environment)
     command = [python, "-m", "pytest", "-q", "-m", "not system", f"--basetemp={tmp_path / 'tests'}", "tests/unit/log"]
     command += [f"--ignore=tests/unit/log/{name}" for name in NOT_ABOUT_FILES]

@@ -10,6 +10,7 @@ import sys
 import tomllib
 
 from hatch_build import CYTHON
+from tests.dependencies.requirements import DEPENDENCIES
 from tests.reference.kafka import cache_folder
 from tests.support.paths import ROOT
 
@@ -89,9 +90,7 @@ def wheels():
     """What pip needs for Odradek and its extra `spark`, for the hosts' Python 3.11."""
     project, lock = tomllib.loads((ROOT / "pyproject.toml").read_text()), ROOT / "tests/constraints.txt"
     extras = project["project"]["optional-dependencies"]
-    needed = (
-        project["build-system"]["requires"] + project["project"]["dependencies"] + extras["regex"] + extras["spark"]
-    )
+    needed = project["build-system"]["requires"] + DEPENDENCIES + extras["regex"] + extras["spark"]
     needed.append(CYTHON)
     needed += ["zlib-ng", "backports.zstd"]  # for the release that `test_upgrading.py` installs first
 

@@ -7,6 +7,7 @@ import sys
 from unittest import mock
 
 import pytest
+from packaging.tags import platform_tags
 
 import hatch_build
 from odradek.log.records import core
@@ -70,6 +71,35 @@ def test_a_damaged_library_is_not_used(checkout):
     assert forms(checkout).startswith("py no library of theirs loads")
 
 
+@pytest.mark.parametrize(("later", "found"), [(-1, "py no library of theirs loads"), (0, "so None"), (2, "so None")])
+def test_a_library_is_loaded_by_the_python_that_built_it_and_by_newer_ones(checkout, later, found):
+    before = "import sys, odradek.platform.compiled as compiled\n"
+    before += f"compiled._MINOR = sys.version_info.minor + {later}"
+    assert forms(checkout, before).startswith(found)
+
+
+def test_a_wheel_is_tagged_by_the_python_that_builds_it(monkeypatch):
+    monkeypatch.setattr(hatch_build, "build_loops", mock.Mock(return_value=[]))
+    monkeypatch.setattr(hatch_build, "interpreter_version", lambda: "312", raising=False)
+    hook, data = mock.MagicMock(), {"force_include": {}}
+    hatch_build.LoopsHook.initialize(hook, "standard", data)
+    hatch_build.LoopsHook.finalize(hook, "standard", data, "")
+    assert data["tag"].startswith("cp312-abi3-")
+
+
+def test_an_installer_that_asks_only_for_the_metadata_learns_of_re2(tmp_path):
+    """uv does so, whereas pip builds the wheel first."""
+    program = f"import hatchling.build as b; b.prepare_metadata_for_build_wheel({str(tmp_path)!r})"
+    subprocess.run([sys.executable, "-P", "-c", program], cwd=ROOT, check=True, timeout=120)
+    [metadata] = tmp_path.glob("*/METADATA")
+    required = [
+        line for line in metadata.read_text().splitlines() if "Requires-Dist" in line and "extra ==" not in line
+    ]
+    assert any("kazoo" in line for line in required)
+    has_wheel = hatch_build.has_re2_wheel(platform_tags(), is_free_threaded=hatch_build._IS_FREE_THREADED)
+    assert any("google-re2" in line for line in required) == has_wheel
+
+
 def test_a_process_keeps_its_form_when_a_build_removes_the_library(checkout):
     [library] = checkout.glob("odradek/platform/*.so")
     assert forms(checkout, f"assert is_compiled(); import os; os.remove({str(library)!r})") == "so None"
@@ -126,7 +156,7 @@ class TestTools:
 
 def test_a_build_that_may_not_write_its_library_succeeds_without_it(monkeypatch):
     monkeypatch.setattr(hatch_build, "build_loops", mock.Mock(side_effect=PermissionError(13, "Permission denied")))
-    hook, data = mock.MagicMock(), {"dependencies": []}
+    hook, data = mock.MagicMock(), {}
     hatch_build.LoopsHook.initialize(hook, "standard", data)
     hatch_build.LoopsHook.finalize(hook, "standard", data, "")
     assert "Permission denied" in hook.app.display_warning.call_args.args[0]

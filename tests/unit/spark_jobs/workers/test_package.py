@@ -87,7 +87,14 @@ def of_another_platform(name, content):
     return name.replace(os.uname().machine, "vax"), content
 
 
-@pytest.mark.parametrize("change", [of_another_platform, lambda name, _: (name, b"not for this C library")])
+def of_a_newer_python(name, content):
+    minor = sys.version_info.minor
+    return name.replace(f"cpython3{minor}", f"cpython3{minor + 1}"), content
+
+
+@pytest.mark.parametrize(
+    "change", [of_another_platform, of_a_newer_python, lambda name, _: (name, b"not for this C library")]
+)
 def test_another_platform_runs_the_sources(archive, tmp_path, change):
     foreign = with_library(archive, tmp_path / "foreign.zip", change)
     file, notice = executor(tmp_path, foreign)
