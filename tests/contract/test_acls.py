@@ -209,7 +209,8 @@ def test_odradek_acls(secured: World, kind: Any) -> None:
     assert [(each["name"], each["pattern"], each["operation"]) for each in listed] == [
         ("cli-g", "prefixed", "describe"), ("cli-g", "prefixed", "read"),
     ]  # fmt: skip
-    removed = odradek(cluster, "acls", "remove", "--principal", "User:carol", "--operation", "read", "--force")
+    several = "--principal User:carol --principal User:nobody --operation read --operation write"
+    removed = odradek(cluster, "acls", "remove", *several.split(), "--force")
     assert removed.splitlines()[-1] == "Removed 2 ACLs."
     assert odradek(cluster, "acls", "list", "--principal", "User:carol").splitlines() == [
         "group cli-g (prefixed): allow User:carol describe from *",

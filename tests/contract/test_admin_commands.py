@@ -413,3 +413,36 @@ def test_others_that_are_not_there(cluster: Cluster, topic: str) -> None:
     assert "no such group: nobody" in refused(cluster, "groups", "describe", "nobody").err
     hanging = refused(cluster, "transactions", "find-hanging", "--topic", "none-1")
     assert hanging.err.startswith("odradek: there is no topic or partition none-1 ")
+
+
+def test_alter_sets_configs_if_the_topic_has_that_many_partitions_already(cluster: Cluster, topic: str) -> None:
+    odradek(cluster, "topics", "alter", topic, "-p", "2", "-c", "retention.ms=90d")
+    eventually(lambda: "retention.ms=7776000000" in odradek(cluster, "topics", "describe", topic).out, "the config")
+
+
+@pytest.mark.parametrize("change", ["-p 3 -c no.such=1", "-p 1 -c retention.ms=90d"])
+def test_alter_changes_nothing_if_a_part_is_refused(cluster: Cluster, topic: str, change: str) -> None:
+    odradek(cluster, "topics", "alter", topic, *change.split(), code=1)
+    assert odradek(cluster, "topics", "describe", topic, "--json").json[0]["configs"] == {}
+    odradek(cluster, "topics", "alter", topic, "-p", "3")
+
+
+@pytest.mark.parametrize(
+    ("options", "advice"),
+    [
+        ("--topic pay-*", "use `--topic pay- --pattern prefixed`"),
+        ("--topic a --group pay.* --pattern prefixed", "use `--group pay. --pattern prefixed`"),
+        ("--transactional-id *-eu", "--pattern prefixed"),
+        ("--topic * --pattern prefixed", "omit --pattern"),
+        ("--topic pay --host 10.0.*", "repeat --host"),
+    ],
+)
+def test_an_acl_whose_star_would_match_nothing_is_refused(cluster: Cluster, options: str, advice: str) -> None:
+    line = "acls add --deny --principal User:eve --operation read " + options
+    assert advice in odradek(cluster, *line.split(), code=2).err
+
+
+@pytest.mark.parametrize("options", ["--topic *", "--group pay-* --pattern literal", "--topic pay --host *"])
+def test_an_acl_whose_star_is_meant_reaches_the_broker(cluster: Cluster, options: str) -> None:
+    line = "acls add --deny --principal User:eve --operation read " + options
+    assert "SECURITY_DISABLED" in odradek(cluster, *line.split(), code=1).err

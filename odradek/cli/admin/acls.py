@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Iterable
 from itertools import product
 from typing import Any, TypeVar
@@ -12,7 +13,7 @@ from odradek.broker.security.acl.bindings import ALL_OPERATIONS, ALLOW, ANY, DEN
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.connection.lost_responses import is_outcome_unknown
-from odradek.cli.terminal.output import line, listing, say
+from odradek.cli.terminal.output import line, listing, say, warn
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
@@ -29,6 +30,13 @@ _OPERATION_NAMES = {code: name for name, code in OPERATIONS.items()}
 _PERMISSION_NAMES = {code: name for name, code in PERMISSIONS.items()}
 _PATTERN_NAMES = {code: name for name, code in PATTERNS.items()}
 _HOW = {**PATTERNS, "any": ANY, "match": MATCH}
+_KINDS = {
+    "topics": (ResourceType.TOPIC, "--topic"),
+    "groups": (ResourceType.GROUP, "--group"),
+    "transactional_ids": (ResourceType.TRANSACTIONAL_ID, "--transactional-id"),
+    "tokens": (ResourceType.DELEGATION_TOKEN, "--delegation-token"),
+    "users": (ResourceType.USER, "--user-principal"),
+}
 
 
 @click.group("acls")
@@ -63,14 +71,7 @@ def _resource_options(function: F) -> F:
 
 
 def _resources(options: dict[str, Any]) -> list[tuple[int, str]]:
-    kinds = {
-        "topics": ResourceType.TOPIC,
-        "groups": ResourceType.GROUP,
-        "transactional_ids": ResourceType.TRANSACTIONAL_ID,
-        "tokens": ResourceType.DELEGATION_TOKEN,
-        "users": ResourceType.USER,
-    }
-    found = [(int(kind), name) for option, kind in kinds.items() for name in options[option]]
+    found = [(int(kind), name) for parameter, (kind, _) in _KINDS.items() for name in options[parameter]]
     if options["on_cluster"]:
         found.append((int(ResourceType.CLUSTER), CLUSTER_NAME))
     return found
@@ -99,8 +100,8 @@ def _resources(options: dict[str, Any]) -> list[tuple[int, str]]:
 @click.option(
     "--pattern",
     type=click.Choice(list(PATTERNS)),
-    default="literal",
-    help="Whether resource names are exact names or prefixes.",
+    help="Whether resource names are exact names or prefixes. Default: literal, but a name that contains `*` needs "
+    "this option.",
 )
 @_resource_options
 def add(
@@ -109,7 +110,7 @@ def add(
     hosts: tuple[str, ...],
     operations: tuple[str, ...],
     deny: bool,
-    pattern: str,
+    pattern: str | None,
     **options: Any,
 ) -> None:
     """Allow or deny operations on resources to principals."""
@@ -121,11 +122,12 @@ def add(
             exit_code=2,
         )
     _check_principals(principals)
+    _check_stars(options, pattern, principals, hosts)
     creations = [
         AclCreation(
             resource_type=kind,
             resource_name=name,
-            resource_pattern_type=PATTERNS[pattern],
+            resource_pattern_type=PATTERNS[pattern or "literal"],
             principal=principal,
             host=host,
             operation=OPERATIONS[operation],
@@ -144,9 +146,21 @@ def _filter_options(function: F) -> F:
     """Which ACLs; what is not named is any."""
     for option in reversed(
         (
-            click.option("--principal", metavar="User:NAME", help="Only ACLs with exactly this principal."),
-            click.option("--host", metavar="IP", help="Only ACLs for this host."),
-            click.option("--operation", type=click.Choice(list(OPERATIONS)), help="Only ACLs for this operation."),
+            click.option(
+                "--principal",
+                "principals",
+                multiple=True,
+                metavar="User:NAME",
+                help="Only ACLs with exactly this principal. Repeatable.",
+            ),
+            click.option("--host", "hosts", multiple=True, metavar="IP", help="Only ACLs for this host. Repeatable."),
+            click.option(
+                "--operation",
+                "operations",
+                multiple=True,
+                type=click.Choice(list(OPERATIONS)),
+                help="Only ACLs for this operation. Repeatable.",
+            ),
             click.option(
                 "--permission", type=click.Choice(list(PERMISSIONS)), help="Only ACLs that allow, or that deny."
             ),
@@ -164,9 +178,14 @@ def _filter_options(function: F) -> F:
 
 
 def _filters(
-    principal: str | None, host: str | None, operation: str | None, permission: str | None, pattern: str, **options: Any
+    principals: tuple[str, ...],
+    hosts: tuple[str, ...],
+    operations: tuple[str, ...],
+    permission: str | None,
+    pattern: str,
+    **options: Any,
 ) -> list[DeleteAclsFilter]:
-    _check_principals([] if principal is None else [principal])
+    _check_principals(principals)
     resources: list[tuple[int, str | None]] = [*_resources(options)] or [(ANY, None)]
     return [
         DeleteAclsFilter(
@@ -178,7 +197,9 @@ def _filters(
             operation=ANY if operation is None else OPERATIONS[operation],
             permission_type=ANY if permission is None else PERMISSIONS[permission],
         )
-        for kind, name in resources
+        for (kind, name), principal, host, operation in product(
+            resources, principals or [None], hosts or [None], operations or [None]
+        )
     ]
 
 
@@ -233,6 +254,27 @@ def _check_principals(principals: Iterable[str]) -> None:
         kind, colon, _ = principal.partition(":")
         if not kind or not colon:
             raise CommandError(f"--principal {principal!r} is not TYPE:NAME, as in User:alice", exit_code=2)
+
+
+def _check_stars(options: dict[str, Any], pattern: str | None, principals: Iterable[str], hosts: Iterable[str]) -> None:
+    """Refuse a new ACL whose `*` was probably meant as a wildcard, which it is only as a whole literal name."""
+    for parameter, (_, option) in _KINDS.items():
+        for name in options[parameter]:
+            if name == "*" and pattern == "prefixed":
+                raise CommandError(f"{option} '*' is no wildcard in a prefix; omit --pattern to match all", exit_code=2)
+            if "*" in name and name != "*" and pattern != "literal":
+                raise CommandError(
+                    f"the * in {option} {name!r} is no wildcard; use `{option} "
+                    f"{shlex.quote(name.partition('*')[0] or 'PREFIX')} --pattern prefixed` for all names that begin "
+                    "so, or --pattern literal for exactly this name",
+                    exit_code=2,
+                )
+    for host in hosts:
+        if "*" in host and host != "*":
+            raise CommandError(f"the * in --host {host!r} is no wildcard; repeat --host for each address", exit_code=2)
+    for principal in principals:  # the name in a certificate can have a star
+        if "*" in principal and principal.partition(":")[2] != "*":
+            warn(f"the * in --principal {principal!r} is no wildcard, so the ACL applies to exactly this name")
 
 
 def _text(about: tuple[int, str, int], acl: Any) -> str:

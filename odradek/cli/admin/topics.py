@@ -15,7 +15,7 @@ from odradek.cli.terminal.config_texts import config_value
 from odradek.cli.terminal.output import say, warn
 from odradek.client.admin.configs import TOPIC_RESOURCE, alter_configs, describe_configs
 from odradek.client.admin.tier_sizes import TierSizes, tier_sizes
-from odradek.client.admin.topics import BROKER_DEFAULT, create_topic
+from odradek.client.admin.topics import BROKER_DEFAULT, add_partitions, create_topic
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.placement.replicas import Ongoing, ongoing
@@ -24,7 +24,6 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata, TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.network.protocol.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
 from odradek.network.protocol.uuids import ZERO_UUID, to_text
@@ -213,17 +212,20 @@ def _elr_text(partition: PartitionMetadata) -> str:
 def alter(
     topic: str, bootstrap_server: str, partitions: int | None, configs: tuple[str, ...], deleted: tuple[str, ...]
 ) -> None:
-    """Add partitions to TOPIC or change its configuration."""
+    """Add partitions to TOPIC or change its configuration.
+
+    If either change is refused, neither is made. Beside a config, --partitions may be the number that the topic has.
+    """
     if partitions is None and not configs and not deleted:
         raise CommandError("nothing to change: specify --partitions, --config or --delete-config", exit_code=2)
     changes = [*_pairs(configs), *((key, None) for key in deleted)]
     with cluster(bootstrap_server) as client:
-        check_code(client.metadata([topic]).topics[topic].error, topic)
-        if partitions is not None:
-            grown = CreatePartitionsTopic(name=topic, count=partitions, assignments=None)
-            request = CreatePartitionsRequest(topics=[grown], timeout_ms=30_000, validate_only=False)
-            (result,) = client.call_controller(request).results
-            check_code(result.error_code, result.error_message)
+        found = client.metadata([topic]).topics[topic]
+        check_code(found.error, topic)
+        if partitions is not None and not (changes and partitions == len(found.partitions)):
+            if changes:  # partitions cannot be taken back
+                check_code(*alter_configs(client, TOPIC_RESOURCE, topic, changes, validate_only=True))
+            add_partitions(client, topic, partitions)
         if changes:
             check_code(*alter_configs(client, TOPIC_RESOURCE, topic, changes))
     say(f"Altered topic {topic}.", topic=topic, altered=True)

@@ -1,4 +1,4 @@
-"""Creates topics, and detects those that were deleted or recreated."""
+"""Creates and grows topics, and detects those that were deleted or recreated."""
 
 from __future__ import annotations
 
@@ -55,6 +55,17 @@ def create_topic(
             code, f"{code.message} {name}" if code is ErrorCode.TOPIC_AUTHORIZATION_FAILED else result.error_message
         )
     return not code
+
+
+def add_partitions(client: ClusterClient, name: str, count: int, timeout_ms: int = 30_000) -> None:
+    """Grow a topic to `count` partitions. Raises ApiError with the controller's message, also if it has as many."""
+    from odradek.network.protocol.messages import create_partitions as messages
+
+    grown = messages.CreatePartitionsTopic(name=name, count=count, assignments=None)
+    request = messages.CreatePartitionsRequest(topics=[grown], timeout_ms=timeout_ms, validate_only=False)
+    (result,) = client.call_controller(request).results
+    if result.error_code:
+        raise ApiError(ErrorCode.of(result.error_code), result.error_message)
 
 
 def default_replicas(client: ClusterClient, name: str) -> int:
