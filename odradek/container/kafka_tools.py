@@ -26,6 +26,7 @@ from odradek.cli.main import errors_reported, odradek
 from odradek.cli.records import consume
 from odradek.cli.records.consuming.formats import Fields
 from odradek.cli.records.consuming.printer import Printer
+from odradek.cli.records.consuming.subscription import Subscription
 from odradek.cli.records.lines import Part
 from odradek.cli.terminal.output import note
 from odradek.client.admin.topics import partition_count
@@ -180,7 +181,8 @@ def _consume(line: Line) -> None:
         with _connected(context) as client:
             if not options["regex"] and not _is_provided(client, topic):
                 topic, options["regex"] = re.escape(topic), True  # a pattern waits for its topics
-        signal = consume.print_records((topic,), options["bootstrap_server"], options, printer)
+        subscription = Subscription([topic], options["partition"], is_regex=options["regex"])
+        signal = consume.print_records(subscription, options["bootstrap_server"], options, printer)
     click.echo(f"Processed a total of {printer.count} messages", err=True)
     if signal is not None:
         sys.exit(128 + signal)

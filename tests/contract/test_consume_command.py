@@ -203,6 +203,7 @@ class TestOutput:
         assert json.loads(printed(cluster, odd, "-e", "--json")[0]) == {
             "topic": odd,
             "partition": 0,
+            "partition_count": 1,
             "offset": 0,
             "timestamp": 1_769_860_800_250,
             "key": {"base64": "a/8="},

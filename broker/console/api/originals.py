@@ -22,6 +22,7 @@ from odradek.log.topic_partition import TopicPartition
 if TYPE_CHECKING:
     from odradek.broker.console.api.produce import RecordProducer
     from odradek.network.client.cluster_client import ClusterClient
+    from odradek.network.client.cluster_metadata import TopicMetadata
     from odradek.timer.clock import Clock
 
 MAX_OFFSETS = 2_000
@@ -51,7 +52,7 @@ class Originals:
         with self._budget.page():
             size, deadline_ms = 0, self._clock.monotonic_ms() + EXPORT_MS
             for partition, offsets in wanted.items():
-                for record, _ in _read(client, TopicPartition(topic, partition), offsets):
+                for record, _ in _read(client, TopicPartition(topic.name, partition), offsets):
                     lines.append((partition, record.offset, _line(topic, partition, record)))
                     size += len(lines[-1][2])
                     if size > EXPORT_BYTES or self._clock.monotonic_ms() > deadline_ms:
@@ -60,19 +61,19 @@ class Originals:
 
     def resend(self, client: ClusterClient, question: Question) -> Any:
         """Produce a record's key, value and headers again. Its codec is kept, so that it still fits the size limit."""
-        source = TopicPartition(_source(client, question), question.number("partition", high=2**31 - 1))
+        source = TopicPartition(_source(client, question).name, question.number("partition", high=2**31 - 1))
         target = question.text("to_topic"), question.number("to_partition", -1, low=-1, high=2**31 - 1)
         with self._budget.page():
             ((record, codec),) = _read(client, source, {question.number("offset")})
             return self._producer.send(client, question, *target, record.key, record.value, record.headers, codec)
 
 
-def _source(client: ClusterClient, question: Question) -> str:
-    """The topic's name, if it still is the topic whose records the user saw."""
+def _source(client: ClusterClient, question: Question) -> TopicMetadata:
+    """The topic, if it still is the one whose records the user saw."""
     _, topic = visible_topic(client, question.text("topic"))
     if question.text("topic_id") != topic.topic_id.hex():
         raise cluster_refused(f"{topic.name} was deleted and created again; these records no longer exist.")
-    return topic.name
+    return topic
 
 
 def _read(client: ClusterClient, partition: TopicPartition, offsets: set[int]) -> Iterator[tuple[Record, int]]:
@@ -112,11 +113,12 @@ def _refusal(partition: TopicPartition, offset: int, reason: str) -> Problem:
     )
 
 
-def _line(topic: str, partition: int, record: Record) -> str:
+def _line(topic: TopicMetadata, partition: int, record: Record) -> str:
     """The record as `odradek produce --input json` reads it."""
     fields = {
-        "topic": topic,
+        "topic": topic.name,
         "partition": partition,
+        "partition_count": len(topic.partitions),
         "offset": record.offset,
         "timestamp": record.timestamp,
         "key": _field(record.key),

@@ -103,8 +103,9 @@ def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> N
     pipe or file unchanged, and to a terminal with control characters escaped.
     """
     check_options(options)
-    printer = _printer(options, has_one_topic=len(set(topics)) == 1 and not options["regex"])
-    number = print_records(topics, bootstrap_server, options, printer)
+    subscription = Subscription(topics, options["partition"], is_regex=options["regex"])
+    printer = _printer(options, subscription)
+    number = print_records(subscription, bootstrap_server, options, printer)
     if number is not None and number != signal.SIGINT:
         sys.exit(128 + number)
     maximum, has_end = options["maximum"], options["exit_at_end"] or options["until"] is not None
@@ -113,12 +114,11 @@ def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> N
 
 
 def print_records(
-    topics: tuple[str, ...], bootstrap_server: str, options: dict[str, Any], printer: Printer
+    subscription: Subscription, bootstrap_server: str, options: dict[str, Any], printer: Printer
 ) -> int | None:
     """Returns the number of the signal that ended it, if one did. Raises CommandError."""
     clock = SystemClock()
     wanted = _range(options, clock.wall_ms())
-    subscription = Subscription(topics, options["partition"], is_regex=options["regex"])
     interrupts, receipts = Interrupts(), Receipts(printer.pipe, clock)
     with interrupts.caught(), cluster(bootstrap_server) as client:
         group, protocol, timeout_ms = options["group"], options["group_protocol"], options["timeout_ms"]
@@ -197,7 +197,7 @@ def _range(options: dict[str, Any], now_ms: int) -> Range:
     return Range(since, options["last"], options["offset"], until, int(options["read_committed"] is not False))
 
 
-def _printer(options: dict[str, Any], *, has_one_topic: bool) -> Printer:
+def _printer(options: dict[str, Any], subscription: Subscription) -> Printer:
     out, text, maximum = sys.stdout.buffer, options["format"], options["maximum"]
     fields = Fields(os.fsencode(options["null_marker"]), out.isatty(), *decoders())
     undecoded = Fields(fields.null_marker, fields.is_terminal)
@@ -208,18 +208,20 @@ def _printer(options: dict[str, Any], *, has_one_topic: bool) -> Printer:
         if not is_for_people():
             raise CommandError("--format cannot be combined with --json or --output", exit_code=2)
     elif is_for_people():
+        has_one_topic = len(subscription.names) == 1 and not options["regex"]
         offset = ("%p:%o\t" if has_one_topic else "%t-%p:%o\t") if options["print_offset"] else ""
         key = "%k" + literal(options["key_separator"]) if options["print_key"] else ""
         text = f"{offset}{key}%s\\n"
-    raw: Format | None = None
-    if options["on_decode_error"] == "raw":
-        raw = json_format(undecoded, b', "undecoded": true') if text is None else parse_format(text, undecoded)
+
+    def form(chosen: Fields, more: bytes = b"") -> Format:
+        return json_format(chosen, subscription.partition_counts, more) if text is None else parse_format(text, chosen)
+
     return Printer(
         out,
-        json_format(fields) if text is None else parse_format(text, fields),
+        form(fields),
         maximum,
         is_lenient=options["on_decode_error"] in ("skip", "raw"),
-        raw=raw,
+        raw=form(undecoded, b', "undecoded": true') if options["on_decode_error"] == "raw" else None,
         finish=_as_yaml if text is None and own_form() == "yaml" else bytes,
     )
 

@@ -24,8 +24,10 @@ cdef class Pending:
 
 @cython.final
 cdef class Batcher:
-    cdef int64_t partitions, sticky
+    cdef readonly int64_t partitions
+    cdef int64_t sticky
     cdef bint is_fixed
+    cdef public bint uses_crc32
     cdef object send, flush
     cdef public Py_ssize_t limit, known_to_fit
     cdef Py_ssize_t buffered

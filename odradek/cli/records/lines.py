@@ -9,8 +9,9 @@ from base64 import b64encode
 from json.encoder import encode_basestring
 from os import fsdecode
 from typing import TYPE_CHECKING, Any
+from zlib import crc32
 
-from odradek.cli.records.produce_input import BadLine, checked_partition, encoded
+from odradek.cli.records.produce_input import BadLine, encoded, kept_partition
 from odradek.cli.terminal.table import escaped_json
 from odradek.client.java_hash import murmur2
 from odradek.log.records.core import Reader, Writer
@@ -81,6 +82,7 @@ class Batcher:
 
     A batch has at most `limit` bytes of records. One larger than `known_to_fit` is sent alone, so that nothing after
     it is stored if it is refused. Records without a key go to `sticky`; if it `is_fixed`, so do those with one.
+    Keys are placed as the Java client places them, or as librdkafka does if it `uses_crc32`.
     """
 
     def __init__(
@@ -91,6 +93,7 @@ class Batcher:
         self.is_fixed = is_fixed
         self.send = send
         self.flush = flush
+        self.uses_crc32 = False
         self.limit = self.known_to_fit = self.buffered = 0
         self.pending: dict[int, Pending] = {}
         self.spare: Writer | None = None
@@ -99,9 +102,12 @@ class Batcher:
         self, key: bytes | None, value: bytes | None, headers: Headers, timestamp: int, number: int, partition: int
     ) -> None:
         """Add a record, after sending what has to make room for it. The partition -1 is chosen here."""
-        is_sticky = partition < 0 and (key is None or self.is_fixed)
-        if partition < 0 and key is not None and not is_sticky:
-            partition = (murmur2(key, 0, len(key)) & 0x7FFFFFFF) % self.partitions
+        if partition < 0 and key is not None and not self.is_fixed:
+            if not self.uses_crc32:
+                partition = (murmur2(key, 0, len(key)) & 0x7FFFFFFF) % self.partitions
+            elif key:  # librdkafka treats an empty key as none
+                partition = crc32(key) % self.partitions
+        is_sticky = partition < 0
         while True:
             if is_sticky:
                 partition = self.sticky
@@ -163,7 +169,7 @@ class Intake:
                 key, value, headers, timestamp, field = record
                 partition = -1
                 if self.is_placed and field is not None:
-                    partition = checked_partition(field, batcher.partitions)
+                    partition = kept_partition(field, batcher.partitions)
                 if timestamp is None:
                     timestamp = now
                 elif check is not None and not check(timestamp, number):

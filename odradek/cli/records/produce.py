@@ -21,7 +21,7 @@ from odradek.cli.records.json_values import JsonValues, check_json_lines
 from odradek.cli.records.lines import Intake, TextFormat
 from odradek.cli.records.produce_input import BadLine, Encode, LineReader, LongLine, encoded, parse_json
 from odradek.cli.records.schema_options import Encoder, encoders, encoding_options, has_schema
-from odradek.cli.records.sender import Sender
+from odradek.cli.records.sender import Sender, partitioner_option
 from odradek.cli.terminal.option_types import Milliseconds
 from odradek.cli.terminal.output import is_for_people, say, warn
 from odradek.cli.terminal.signals import Interrupts
@@ -84,8 +84,9 @@ class _Command(click.Command):
 @click.option("--partition", "-p", type=click.IntRange(0), help="Send every record to this partition.")
 @click.option(
     "--ignore-partition", is_flag=True,
-    help="With --input json, place records by their keys, as for a topic with another number of partitions.",
+    help="With --input json, place every record by its key, whatever partition its line names.",
 )  # fmt: skip
+@partitioner_option
 @click.option(
     "--compression",
     default="none",
@@ -113,6 +114,7 @@ def command(
     partition: int | None,
     compression: str,
     acks: str,
+    partitioner: str,
     files: tuple[Path, ...] = (),
     input_format: str = "lines",
     key: str | None = None,
@@ -123,9 +125,9 @@ def command(
 ) -> None:
     """Send each line of standard input, or of files, to TOPIC as a record.
 
-    A record goes to --partition, else to the partition in its JSON line, else to the one that the Java client would
-    choose for its key. Those without a key go to a different partition with each batch. With --acks all, a retry
-    stores no record twice.
+    A record goes to --partition, else to the partition in its JSON line, else to the one of its key. A line's
+    partition does not count if its partition_count differs from the topic's. Records without a key go to a different
+    partition with each batch. With --acks all, a retry stores no record twice.
 
     The lines before a bad line or a signal are still sent. After any failure, the message says how many records were
     stored and at which line the command stopped.
@@ -149,7 +151,8 @@ def command(
     sender = None
     try:
         with cluster(bootstrap_server) as client:
-            sender = Sender(client, topic, partition, codec_named(compression), -1 if acks == "all" else int(acks))
+            required = -1 if acks == "all" else int(acks)
+            sender = Sender(client, topic, partition, codec_named(compression), required, partitioner)
             feed.run(sender, files, _TimestampCheck(client, topic))
     except CommandError as error:
         if sender is None:

@@ -13,7 +13,7 @@ import os
 import re
 import stat
 from collections.abc import Callable
-from typing import Any, BinaryIO, TypeGuard
+from typing import Any, BinaryIO, NamedTuple, TypeGuard
 
 from odradek.client.errors import CommandError
 from odradek.network.inputs.json_text import parse_number
@@ -24,7 +24,9 @@ from odradek.timer.plurals import counted
 
 MAX_LINE_BYTES = 64 * 1024 * 1024
 _READ_BYTES = 256 * 1024
-_JSON_FIELDS = frozenset({"key", "value", "headers", "timestamp", "topic", "partition", "offset", "undecoded"})
+_JSON_FIELDS = frozenset({
+    "key", "value", "headers", "timestamp", "topic", "partition", "partition_count", "offset", "undecoded",
+})  # fmt: skip
 _KCAT_FIELDS = frozenset({
     "topic", "partition", "offset", "tstype", "ts", "broker", "headers", "key", "payload", "key_schema_id",
     "value_schema_id",
@@ -33,9 +35,16 @@ _BARE_RETURN = re.compile(rb"\r[^\r]")
 
 Headers = tuple[tuple[str, bytes | None], ...]
 Parsed = tuple[bytes | None, bytes | None, Headers, int | None, object]
-"""Key, value, headers, and the timestamp and the partition if the input has them. The partition is not checked yet."""
+"""Key, value, headers, and the timestamp and the partition if the input has them. The last is for `kept_partition`."""
 Encode = Callable[[object], bytes]
 """Encodes a JSON value with a schema. Raises `BadLine`."""
+
+
+class SourcePartition(NamedTuple):
+    """A line's partition, and the number of partitions of the topic that the record was read from."""
+
+    number: object
+    out_of: int
 
 
 class BadLine(Exception):
@@ -186,7 +195,12 @@ def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Enco
     timestamp = _timestamp(record.get("timestamp"))
     headers = _headers(listed) if (listed := record.get("headers")) else ()
     key, value = _part(text, record, "key", encode_key), _part(text, record, "value", encode_value)
-    return key, value, headers, timestamp, record.get("partition")
+    partition, count = record.get("partition"), record.get("partition_count")
+    if count is not None and (type(count) is not int or count < 1):
+        raise BadLine("has a partition_count that is not an integer from 1 on")
+    if count is not None and partition is not None:
+        partition = SourcePartition(partition, count)
+    return key, value, headers, timestamp, partition
 
 
 def _headers(listed: object) -> Headers:
@@ -231,8 +245,13 @@ def _timestamp(field: object) -> int | None:
     raise BadLine("has a timestamp that is not an integer number of milliseconds since 1970")
 
 
-def checked_partition(field: object, count: int) -> int:
-    """A line's partition, for a topic that has `count` partitions. Raises `BadLine`."""
+def kept_partition(field: object, count: int) -> int:
+    """A line's partition, for a topic that has `count` partitions; -1 if its source had another number.
+
+    Raises `BadLine`.
+    """
+    if isinstance(field, SourcePartition):
+        return kept_partition(field.number, count) if field.out_of == count else -1
     if type(field) is not int or field < 0:
         raise BadLine("has a partition that is not an integer from 0 on; correct it, or add --ignore-partition")
     if field >= count:

@@ -28,6 +28,12 @@ CREATION_TIMEOUT_MS = 10_000
 _SMALL_RECORD_BYTES = 1000  # taken to fit any topic
 _UNATTENDED_MS = 1_000
 
+partitioner_option = click.option(
+    "--partitioner", default="java", type=click.Choice(["java", "librdkafka"]), show_default=True,
+    help="Place keys as the Java client, kafka-python and aiokafka do (murmur2), or as confluent-kafka and kcat do "
+    "(CRC32).",
+)  # fmt: skip
+
 
 @dataclass(slots=True)
 class _Lines(Batch):
@@ -54,7 +60,9 @@ class Sender:
     `sent` records are acknowledged. If a call has raised, `uncertain` more may have been stored.
     """
 
-    def __init__(self, client: ClusterClient, topic: str, partition: int | None, codec: int, acks: int) -> None:
+    def __init__(
+        self, client: ClusterClient, topic: str, partition: int | None, codec: int, acks: int, partitioner: str = "java"
+    ) -> None:
         self._codec = codec
         self._clock = client.clock
         count = partitions_of(client, topic)
@@ -62,6 +70,7 @@ class Sender:
             raise CommandError(f"topic {topic} has no partition {partition}; it has {counted(count, 'partition')}")
         sticky = SystemChance().randrange(count) if partition is None else partition
         self.batcher = Batcher(count, sticky, partition is not None, self._send, self.flush)
+        self.batcher.uses_crc32 = partitioner == "librdkafka"
         # The topic's limit is learned from responses: reading its configs needs ZooKeeper and another ACL.
         self.batcher.limit, self.batcher.known_to_fit = MAX_BATCH_BYTES - HEADER_SIZE, _SMALL_RECORD_BYTES
         self._producer = _producer(client, acks, self._stored)

@@ -8,7 +8,7 @@ import contextlib
 import json
 import os
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from operator import attrgetter
@@ -63,16 +63,21 @@ def _decoded(field: Callable[[Record], bytes | None], decode: Decode, null: byte
     return escaped_json(exact_json(decode(data, record.headers), _ENCODER)).encode(errors="backslashreplace")
 
 
-def json_format(fields: Fields, more: bytes = b"") -> Format:
-    """An object on a line. `more` has further members, each after a comma."""
-    start = b'{"topic": %b, "partition": %d, "offset": '
+def json_format(fields: Fields, partition_counts: Mapping[str, int] | None = None, more: bytes = b"") -> Format:
+    """An object on a line, with its topic's current count if there is one. `more` has members, each after a comma."""
+
+    def start(partition: TopicPartition) -> bytes:
+        count = (partition_counts or {}).get(partition.topic)
+        place = b'{"topic": %b, "partition": %d, ' % (json_field(partition.topic.encode()), partition.partition)
+        return place + (b'"partition_count": %d, ' % count if count else b"") + b'"offset": '
+
     rest = [
         *(Part("offset"), Part("text", b', "timestamp": '), Part("timestamp")),
         *(Part("text", b', "key": '), fields.part("key", b"null", json_field)),
         *(Part("text", b', "value": '), fields.part("value", b"null", json_field)),
         *(Part("text", b', "headers": ['), Part("headers", b"", _json_headers), Part("text", b"]%b}\n" % more)),
     ]
-    return lambda partition: [Part("text", start % (json_field(partition.topic.encode()), partition.partition)), *rest]
+    return lambda partition: [Part("text", start(partition)), *rest]
 
 
 def _json_headers(headers: Sequence[Header]) -> bytes:

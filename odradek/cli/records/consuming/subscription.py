@@ -21,6 +21,8 @@ class Subscription:
         self.names = list(dict.fromkeys(topics))
         self.topic_ids: dict[str, bytes] = {}
         """The latest id of each topic that `leaders` has returned."""
+        self.partition_counts: dict[str, int] = {}
+        """The latest number of partitions of each such topic, including those that are not read."""
         self._partition = partition
         try:
             self._patterns = [re.compile(each) for each in topics] if is_regex else []
@@ -50,6 +52,7 @@ class Subscription:
                         f"{counted(len(topic.partitions), 'partition')}"
                     )
         self.topic_ids.update((topic.name, topic.topic_id) for topic in topics)
+        self.partition_counts.update((topic.name, len(topic.partitions)) for topic in topics)
         return {
             TopicPartition(topic.name, number): partition.leader
             for topic in topics

@@ -224,6 +224,15 @@ def test_a_compressed_message_of_the_old_formats_may_expand_to_16_mib(monkeypatc
         assert places([topic.page(start=start, limit=3)]) == [(0, n) for n in offsets]
 
 
+def test_an_export_has_the_number_of_the_topics_partitions(monkeypatch):
+    log = Log()
+    log.append([(0, b"a")])
+    topic = Topic(monkeypatch, [log, Log(), Log()])
+    export = Question({"topic": "t", "topic_id": topic.id.hex(), "records": [{"partition": 0, "offset": 0}]})
+    [(_, _, line)] = Originals(topic.clock, Budget(), None).export(None, export)["lines"]
+    assert '"partition":0,"partition_count":3,' in line
+
+
 def test_an_export_never_substitutes_the_next_record_for_a_compacted_one(monkeypatch):
     log = Log()
     log.append([(0, b"a"), (1, b"b"), (2, b"c"), (3, b"d")], keep=iter([True, False, True, False]).__next__)
