@@ -16,12 +16,13 @@ from odradek.broker.console.reading import offsets
 from odradek.broker.console.records.avro import AvroError, AvroSchema
 from odradek.broker.console.records.batch_records import Entry, Unreadable
 from odradek.broker.console.records.budget import Budget, give_way
-from odradek.broker.console.records.json_filter import JsonFilter
 from odradek.broker.console.records.registry_values import REGISTRY, RegistryDecoder, RegistryLookups
 from odradek.broker.console.records.responses import responses
-from odradek.broker.console.records.scan import Cursor, NotSearchable, Scan
+from odradek.broker.console.records.scan import Cursor, Scan
 from odradek.broker.console.records.values import AUTO, AVRO, FORMATS, Decoder
 from odradek.broker.console.schemas.config import URL
+from odradek.client.filters.json_filter import JsonFilter, NotJson
+from odradek.client.filters.record_filter import NotSearchable, RecordFilter
 from odradek.client.offsets import EARLIEST, LATEST
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
@@ -49,6 +50,7 @@ DECODE_MS = 5_000
 """For showing the records of one page, each of which may reach a decoder's limits."""
 ANSWER_BYTES = 2 * 1024 * 1024
 _OLDER, _NEWER = "older", "newer"
+_TEXT_FILTERS = ("key", "text", "header")
 _AT_THE_END = 2**63 - 1
 _RAW_BYTES = 32 * 1024
 """A larger match is turned into its row at once, so that its bytes need not be kept."""
@@ -63,11 +65,9 @@ class _Wish:
     limit: int
     key: Decoder
     value: Decoder
-    texts: tuple[str, str, str]
-    """What has to be in key, value and a header; empty for whatever."""
+    filter: RecordFilter
     shown: int
     lookups: RegistryLookups | None = None
-    field: JsonFilter | None = None
 
 
 class _Found(NamedTuple):
@@ -205,10 +205,10 @@ def _select(found: _Found, entry: Entry, wish: _Wish) -> tuple[_Found, int] | No
     """A match as it is kept, and its memory. Raises `NotSearchable`."""
     if isinstance(entry, Unreadable):
         if entry.start is None:
-            if any(wish.texts) or wish.field is not None:
+            if wish.filter:
                 raise NotSearchable
             return found, 0
-        if not fits(entry.start, ("", "", wish.texts[2]), wish.key, wish.value):
+        if not wish.filter.matches_headers(entry.start.headers):
             raise NotSearchable  # one of the other headers may match
         entry = entry.start
     if not _matches(entry, wish):
@@ -222,14 +222,10 @@ def _select(found: _Found, entry: Entry, wish: _Wish) -> tuple[_Found, int] | No
 
 
 def _matches(record: Record, wish: _Wish) -> bool:
-    if not fits(record, wish.texts, wish.key, wish.value):
-        return False
-    if wish.field is None or record.value is None:
-        return wish.field is None
-    if (text := wish.value.with_headers(record.headers).json_text(record.value)) is None:
-        raise NotSearchable
     try:
-        return wish.field.matches(text)
+        return wish.filter.matches(record, wish.key, wish.value)
+    except NotJson:
+        return False
     except ValueError as error:
         raise refused(str(error)) from None
 
@@ -274,13 +270,13 @@ def _wish(question: Question, limit: int, lookups: RegistryLookups | None) -> _W
         else Decoder(form, schema)
         for part, form in zip(("key", "value"), forms, strict=True)
     )
-    texts = question.text("key", ""), question.text("text", ""), question.text("header", "")
+    in_key, in_value, in_headers = ((text,) if (text := question.text(name, "")) else () for name in _TEXT_FILTERS)
     condition = question.text("field", "").strip()
     try:
-        field = JsonFilter(condition) if condition else None
+        wanted = RecordFilter(in_key, in_value, in_headers, (JsonFilter(condition),) if condition else ())
     except ValueError as error:
         raise refused(str(error)) from None
-    return _Wish(limit, key, value, texts, WHOLE_BYTES if limit == 1 else SHOWN_BYTES, lookups, field)
+    return _Wish(limit, key, value, wanted, WHOLE_BYTES if limit == 1 else SHOWN_BYTES, lookups)
 
 
 def _cursor(cursors: dict[str, Any], partition: int, default: int) -> int:
@@ -290,27 +286,6 @@ def _cursor(cursors: dict[str, Any], partition: int, default: int) -> int:
             f"cursors must be numbers: the request's cursor for partition {partition} is not an integer offset"
         )
     return found
-
-
-def fits(record: Record, texts: tuple[str, str, str], key: Decoder, value: Decoder) -> bool:
-    """Whether each wanted text is where it is wanted. `name=text` asks for a header of that name."""
-    in_key, in_value, in_header = texts
-    if in_key and not _holds(record.key, in_key, key.with_headers(record.headers)):
-        return False
-    if in_value and not _holds(record.value, in_value, value.with_headers(record.headers)):
-        return False
-    if not in_header:
-        return True
-    name, equals, text = in_header.partition("=")
-    for header, data in record.headers:
-        content = (data or b"").decode("utf-8", "replace")
-        if (equals and header == name and text in content) or in_header in header or in_header in content:
-            return True
-    return False
-
-
-def _holds(data: bytes | None, text: str, decoder: Decoder) -> bool:
-    return data is not None and decoder.contains(data, text)
 
 
 def shown(record: Record, partition: int, key: Decoder, value: Decoder, limit: int) -> dict[str, Any]:

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.records.budget import DECODED_BYTES
-from odradek.broker.console.records.shown_json import shows
 from odradek.broker.console.records.values import AUTO, Decoder, as_json
+from odradek.client.filters.shown_json import shows
 from odradek.schemas.framing import NOT_FRAMED, FrameError, is_framed, schema_id
 from odradek.schemas.identity import Guid, Headers, framed, head, schema_header
 

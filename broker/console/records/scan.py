@@ -15,6 +15,7 @@ from typing import Generic, NamedTuple, TypeVar
 from odradek.broker.console.records.batch_records import Entry, entries_before, entries_from
 from odradek.broker.console.records.budget import HELD_BYTES
 from odradek.broker.console.records.responses import PARTITION_BYTES, RESPONSE_BYTES, Response, unreadable
+from odradek.client.filters.record_filter import NotSearchable
 from odradek.log.errors import LogError
 from odradek.log.records.batch import RecordBatch
 from odradek.log.topic_partition import TopicPartition
@@ -28,10 +29,6 @@ Fetch = Callable[[Mapping[TopicPartition, int], int], Mapping[TopicPartition, Re
 
 _LEAST_BYTES = 16 * 1024
 _MOST_BYTES = RESPONSE_BYTES // 2
-
-
-class NotSearchable(Exception):
-    """A record is too large to tell whether it matches."""
 
 
 @dataclass(slots=True)

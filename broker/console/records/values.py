@@ -13,7 +13,7 @@ from odradek.broker.console.records.avro import AvroError, AvroSchema
 from odradek.broker.console.records.budget import DECODED_BYTES
 from odradek.broker.console.records.json_pieces import write_json
 from odradek.broker.console.records.messagepack import MessagePackError, unpack
-from odradek.broker.console.records.shown_json import shows
+from odradek.client.filters.shown_json import shows
 from odradek.network.inputs.json_text import parse_json
 
 AUTO, TEXT, JSON_TEXT, HEX, MESSAGE_PACK, AVRO = "auto", "text", "json", "hex", "msgpack", "avro"

@@ -12,13 +12,14 @@ from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import SerializationContext
 
-from odradek.broker.console.api.records import fits, shown
+from odradek.broker.console.api.records import shown
 from odradek.broker.console.records.registry_values import RegistryDecoder, RegistryLookups
 from odradek.broker.console.schemas.worker import SchemaWorker
 from odradek.cli.records.consuming.formats import Fields, json_format
 from odradek.cli.records.consuming.printer import Printer
 from odradek.cli.records.schema_options import decoders, decoding_options
 from odradek.client.batches import Fetched
+from odradek.client.filters.record_filter import RecordFilter
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import BatchBuilder, Record
 from odradek.log.topic_partition import TopicPartition
@@ -107,6 +108,6 @@ def test_the_console_reads_the_headers(in_headers):
         row = shown(record, 0, key, value, 100)
         assert row["key"] == {"form": "avro", "text": "0", "size": 1, "schema_id": guid}
         assert json.loads(row["value"]["text"]) == {"n": "é"}
-        assert fits(record, ("0", "é", ""), key, value)
+        assert RecordFilter(("0",), ("é",)).matches(record, key, value)
         broken = record._replace(headers=(("__key_schema_id", b"x"),))
         assert "holds neither" in shown(broken, 0, key, value, 100)["key"]["problem"]

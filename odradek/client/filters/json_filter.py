@@ -29,6 +29,10 @@ _CONJUNCTION = re.compile(r"\s(?:and|or)\s|&&|\|\|", re.IGNORECASE)
 _EVERY_ITEM = -1
 
 
+class NotJson(Exception):
+    """The text in which a field is looked for is not JSON."""
+
+
 class _Number(str):
     """A JSON number as it was written."""
 
@@ -69,14 +73,14 @@ class JsonFilter:
             raise self._no_number()
 
     def matches(self, text: str) -> bool:
-        """Whether the text is JSON in which some value at the path meets the condition.
+        """Whether some value at the path meets the condition.
 
-        Raises ValueError if that value is a number, and the operand was probably meant as one.
+        Raises `NotJson`, and ValueError if that value is a number, and the operand was probably meant as one.
         """
         try:
             values = [_DECODER.decode(text.removeprefix("\ufeff"))]
         except (ValueError, RecursionError):
-            return False
+            raise NotJson from None
         for step in self._path:
             values = [child for value in values for child in _children(value, step)]
         return any(map(self._holds, values))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.broker.console.records.json_filter import JsonFilter
+from odradek.client.filters.json_filter import JsonFilter, NotJson
 
 VALUE = """{"id": 1234567890123456789, "price": 0.10, "long": "9007199254740993", "twice": 1, "twice": 2, "ok": true,
     "none": null, "a.b": {"c d": "x=y"}, "who": {"city": "K\\u00f6ln"}, "items": [{"n": 1}, {"n": 30}], "one": 1}"""
@@ -48,9 +48,14 @@ def test_a_condition(text):
     assert JsonFilter(text).matches(VALUE) == (text in MATCHING.splitlines())
 
 
-@pytest.mark.parametrize("value", ["", "id", '{"id": 1', "[" * 100_000, '"id"'], ids=range(5))
-def test_other_values_do_not_match(value):
-    assert not JsonFilter("id").matches(value)
+@pytest.mark.parametrize("value", ["", "id", '{"id": 1', "[" * 100_000], ids=range(4))
+def test_a_text_that_is_not_json_is_not_judged(value):
+    with pytest.raises(NotJson):
+        JsonFilter("id").matches(value)
+
+
+def test_a_string_has_no_fields():
+    assert not JsonFilter("id").matches('"id"')
 
 
 @pytest.mark.parametrize("text", ["= 1", "id =", "id 1", "a..b", "a[", "a[-1]", 'a = "open', '["\\x"]'])
