@@ -1,1 +1,1 @@
-"""Readers of what users supply: text files, JSON, Java's regular expressions and the names of plug-ins."""
+"""Readers of what users supply: text files, JSON, options, Java's regular expressions and plug-ins' names."""

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 import click
 
 from odradek.cli.terminal.table import escaped
+from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.network.version import VERSION
 from odradek.platform.streams import is_broken_pipe
 
@@ -61,7 +62,7 @@ _JOBS = {
 COMMANDS = dict(sorted(row for commands in _JOBS.values() for row in commands.items()))
 
 
-class LazyGroup(click.Group):
+class LazyGroup(CheckedCommand, click.Group):
     """Lists all commands but imports only the one that is run."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:

@@ -18,6 +18,7 @@ from typing import Any
 import click
 
 from odradek.network.inputs.directories import checked_option
+from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.spark_jobs.driver.batches import reported_errors, run_batches, with_defaults
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
@@ -287,7 +288,7 @@ def summary(spark: Any, path: str) -> list[dict[str, Any]]:
     return [{**row.asDict(), "missing": row["last"] - row["first"] + 1 - row["records"]} for row in rows]
 
 
-@click.command("archive")
+@click.command("archive", cls=CheckedCommand)
 @click.argument("path", callback=checked_option)
 @topic_options
 @format_option

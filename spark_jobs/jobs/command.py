@@ -6,6 +6,7 @@ import importlib
 
 import click
 
+from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.platform import needs_extra
 from odradek.spark_jobs.driver import require_spark
 from odradek.spark_jobs.jobs import JOBS
@@ -20,7 +21,7 @@ runpy.run_module("odradek.spark_jobs.jobs", run_name="__main__")
 """
 
 
-class JobGroup(click.Group):
+class JobGroup(CheckedCommand, click.Group):
     """Lists all jobs but imports only the one that is run."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:

@@ -17,6 +17,7 @@ import click
 from odradek.client.admin.topics import BROKER_DEFAULT
 from odradek.copying.topics import bring_topics
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.network.protocol.errors import ApiError
 from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
@@ -212,7 +213,7 @@ def run(mirror: Mirror, every: str | None) -> dict[str, int]:
     return mirror.totals
 
 
-@click.command("mirror")
+@click.command("mirror", cls=CheckedCommand)
 @topic_options
 @click.option("--to", "to", required=True, metavar="HOST:PORT", help="Bootstrap servers of the target cluster.")
 @click.option(

@@ -16,6 +16,7 @@ from odradek.client.placement.space import read_space
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.inputs.limits import load_json
+from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.network.inputs.text_files import read_text
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
@@ -111,7 +112,7 @@ def report(plan: Plan) -> str:
     )
 
 
-@click.command("reassignment-plan")
+@click.command("reassignment-plan", cls=CheckedCommand)
 @cluster_options
 @click.option(
     "--brokers",

@@ -16,6 +16,7 @@ import click
 
 from odradek.copying.settings import Extent
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.driver.batches import reported_errors
@@ -301,7 +302,7 @@ def _written(
     return spark.read.format("odradek").options(**server, **options, **_UNCOMMITTED, subscribe=",".join(starts)).load()
 
 
-@click.command("restore")
+@click.command("restore", cls=CheckedCommand)
 @click.argument("path")
 @format_option
 @click.option("--topics", help="Comma-separated topics to restore. Default: all archived topics.")

@@ -16,6 +16,7 @@ from typing import Any
 import click
 
 from odradek.log.tools.verify import Finding, Severity, Verifier
+from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.spark_jobs.connector.reading.segment_files import SegmentsError, local_directory, partition_directories
 from odradek.spark_jobs.driver.session import Launch, say, spark_options
 from odradek.spark_jobs.jobs.reports.output_file import OutputFile
@@ -125,7 +126,7 @@ def report(rows: Sequence[dict[str, Any]]) -> str:
     )
 
 
-@click.command("segment-audit")
+@click.command("segment-audit", cls=CheckedCommand)
 @click.argument("paths", nargs=-1, required=True, metavar="DIRECTORY...")
 @click.option(
     "--html",

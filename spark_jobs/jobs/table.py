@@ -15,6 +15,7 @@ import click
 
 from odradek.client.admin.topics import BROKER_DEFAULT
 from odradek.network.inputs.directories import checked_option
+from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.network.inputs.text_files import read_text
 from odradek.platform import needs_extra
 from odradek.spark_jobs.driver.batches import reported_errors, with_defaults
@@ -223,7 +224,7 @@ def _values(
         raise click.UsageError(f"{option}: {error}") from None
 
 
-@click.command("table")
+@click.command("table", cls=CheckedCommand)
 @click.argument("path", callback=checked_option)
 @topic_options
 @click.option("--format", "kind", type=click.Choice([DELTA, ICEBERG]), required=True, help="Table format.")

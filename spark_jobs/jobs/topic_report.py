@@ -7,6 +7,7 @@ from typing import Any
 
 import click
 
+from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.spark_jobs.driver.session import SPLITTING, Launch, kafka_options, spark_options, topic_options, unsplit
 from odradek.spark_jobs.jobs.reports import topic_summary
 from odradek.spark_jobs.jobs.reports.output_file import OutputFile
@@ -120,7 +121,7 @@ def _instant(numbers: dict[str, Any], bucket: int) -> str:
     return str(np.datetime64(numbers["first_ms"] + bucket * numbers["bucket_ms"], "ms")).replace("T", " ")
 
 
-@click.command("topic-report")
+@click.command("topic-report", cls=CheckedCommand)
 @topic_options
 @click.option(
     "--html",

@@ -11,6 +11,7 @@ from typing import Any
 import click
 
 from odradek.network.inputs.directories import checked_option
+from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.spark_jobs.driver.batches import await_open_transactions
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import Files, Launch, kafka_options, say, spark_options
@@ -66,7 +67,7 @@ def start(frame: Any, sink_options: dict[str, str], *, mode: str, checkpoint: st
     return (writer.trigger(processingTime=every) if every else writer.trigger(availableNow=True)).start()
 
 
-@click.command("windowed-counts")
+@click.command("windowed-counts", cls=CheckedCommand)
 @click.argument("topic")
 @click.argument("output")
 @click.option(
