@@ -26,6 +26,13 @@ MAX_PARTITIONS = 10_000
 SHORT_BYTES = 512 * 1024 * 1024
 # A batch of a table is cached and sorted, and a local master has Spark's default heap for all of it.
 _LOCAL_BATCH_OFFSETS = 250_000
+# Spark and Parquet count in rows, and assume small ones. A record can have megabytes, even after a million small ones.
+_FOR_LARGE_RECORDS = {
+    "spark.sql.parquet.columnarReaderBatchSize": "32",  # the rows that are read at a time
+    "parquet.page.size.row.check.min": "1",  # the rows that are written before the size of a page is checked
+    "parquet.page.size.row.check.max": "32",
+    "parquet.block.size": str(32 * 1024 * 1024),  # each task holds a whole row group
+}
 
 
 def shuffle_partitions(total_bytes: int, cores: int) -> int:
@@ -39,6 +46,13 @@ def fit_shuffle(spark: Any, total_bytes: int) -> None:
         return  # the server's cores are unknown here, and its configuration applies
     if not spark.sparkContext.getConf().contains(SETTING):
         spark.conf.set(SETTING, str(shuffle_partitions(total_bytes, spark.sparkContext.defaultParallelism)))
+
+
+def fit_records(spark: Any) -> None:
+    """Let the session read and write Parquet files of large records in little memory. The user's settings stay."""
+    for key, value in _FOR_LARGE_RECORDS.items():
+        if not any(spark.conf.get(each, None) for each in (key, f"spark.hadoop.{key}")):
+            spark.conf.set(key, value)
 
 
 def fit_batches(spark: Any, options: ReadOptions) -> ReadOptions:
@@ -83,6 +97,7 @@ def open_fitted(launch: Launch, name: str, total_bytes: int | None, *, endless: 
     """The session of a job with that much input. None is unknown: one task a core. ``endless`` jobs go on for ever."""
     spark = launch.open(name, short=not endless and total_bytes is not None and total_bytes <= SHORT_BYTES)
     fit_shuffle(spark, total_bytes or 0)
+    fit_records(spark)
     return spark
 
 
