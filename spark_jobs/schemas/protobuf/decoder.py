@@ -26,7 +26,7 @@ from odradek.schemas.registry.client import Schema
 from odradek.spark_jobs.schemas.carried import MAX_TYPES
 from odradek.spark_jobs.schemas.columnar.program import Program
 from odradek.spark_jobs.schemas.protobuf.decimals import decimal_converter, decimal_type, is_decimal
-from odradek.spark_jobs.schemas.protobuf.plan import protobuf_program
+from odradek.spark_jobs.schemas.protobuf.plan import has_default, protobuf_program
 from odradek.spark_jobs.schemas.shapes import ARRAY, JSON_TEXT, MAP, RECORD, SCALAR, Branch, FieldError, Shape
 
 _UINT64 = pa.decimal128(20, 0)
@@ -218,7 +218,7 @@ def _column(field: Any, values: list[Any], type_: pa.DataType) -> pa.Array:
     convert = _converter(field)
     if field.is_repeated:
         return pa.array([None if m is None else [convert(each) for each in getattr(m, name)] for m in values], type_)
-    if not field.has_presence:
+    if not field.has_presence or has_default(field):
         return pa.array([None if m is None else convert(getattr(m, name)) for m in values], type_)
     present = [None if m is None or not m.HasField(name) else getattr(m, name) for m in values]
     if field.message_type is not None and pa.types.is_struct(type_):
@@ -229,7 +229,7 @@ def _column(field: Any, values: list[Any], type_: pa.DataType) -> pa.Array:
 def _converter(field: Any) -> Callable[[Any], Any]:
     """From a value of this field to what pyarrow takes."""
     if field.cpp_type == field.CPPTYPE_ENUM:
-        names = {number: each.name for number, each in field.enum_type.values_by_number.items()}
+        names = {each.number: each.name for each in reversed(field.enum_type.values)}  # the first of several names
         return lambda value: names.get(value, str(value))
     if field.message_type is None:
         return lambda value: value
@@ -282,7 +282,7 @@ def _plain(field: Any) -> Callable[[Any], Any]:
     convert = _converter(field)
     if field.is_repeated:
         return lambda message: [convert(each) for each in getattr(message, field.name)]
-    if field.has_presence:
+    if field.has_presence and not has_default(field):
         return lambda message: convert(getattr(message, field.name)) if message.HasField(field.name) else None
     return lambda message: convert(getattr(message, field.name))
 

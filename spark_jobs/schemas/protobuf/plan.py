@@ -32,6 +32,11 @@ _FIRST_SECOND, _LAST_SECOND = -62_135_596_800, 253_402_300_799
 Converter = Callable[[Any], Callable[[Any], Any]]
 
 
+def has_default(field: Any) -> bool:
+    """Whether an absent field has the value that its schema declares. Of a oneof, only the chosen field has a value."""
+    return bool(field.has_default_value) and field.containing_oneof is None
+
+
 def protobuf_program(
     message: Any, kind: pa.DataType, paths: list[bytes], converter: Converter, wrappers: set[str]
 ) -> Program | None:
@@ -69,6 +74,8 @@ class _Planner:
                 child, build = self._single(field, scope, kind, is_optional=field.has_presence)
                 if field.is_required or (is_entry and field.has_presence):
                     build = _required(node, child, build)
+                elif has_default(field):
+                    build = _with_default(build, self._converter(field)(field.default_value), kind)
             oneof = oneofs.get(field.containing_oneof.name, 0) if field.containing_oneof else 0
             self._nodes.set(child, number=field.number, oneof=oneof)
             children.append(child)
@@ -166,6 +173,12 @@ def _required(message: int, field: int, build: Build) -> Build:
         return build(cells)
 
     return checked
+
+
+def _with_default(build: Build, value: Any, kind: pa.DataType) -> Build:
+    if (default := arrays.constant(value, kind)) is None:
+        raise NoProgramError
+    return lambda cells: build(cells).fill_null(default[0])
 
 
 def _numbers(kind: int, bits: Int64s) -> Any:
