@@ -68,15 +68,24 @@ class PartitionGone(ApiError):
 
 
 def request_for(
-    positions: Mapping[TopicPartition, int], settings: FetchSettings, topic_ids: Mapping[str, bytes]
+    positions: Mapping[TopicPartition, int],
+    settings: FetchSettings,
+    topic_ids: Mapping[str, bytes],
+    last_epochs: Mapping[TopicPartition, int] | None = None,
 ) -> FetchRequest:
     """The partitions keep their order, which decides whose records fit into the response."""
     topics: list[FetchTopic] = []
-    for (name, number), offset in positions.items():
+    for partition, offset in positions.items():
+        name, number = partition
         if not topics or topics[-1].topic != name:
             topics.append(FetchTopic(topic=name, topic_id=topic_ids.get(name, ZERO_UUID), partitions=[]))
         topics[-1].partitions.append(
-            FetchPartition(partition=number, fetch_offset=offset, partition_max_bytes=settings.partition_bytes)
+            FetchPartition(
+                partition=number,
+                fetch_offset=offset,
+                last_fetched_epoch=last_epochs.get(partition, -1) if last_epochs else -1,
+                partition_max_bytes=settings.partition_bytes,
+            )
         )
     return FetchRequest(
         max_wait_ms=settings.wait_ms,
@@ -128,6 +137,9 @@ class Fetcher(Generic[T]):
         """The next offset of each partition that has not reached its stop. The longest waiting comes first."""
         self.out_of_range: dict[TopicPartition, int] = {}
         """Partitions that are paused until the caller assigns another offset."""
+        self.last_epochs: dict[TopicPartition, int] = {}
+        """Set by the caller: the leader epoch of the batch before a position. If the log has been truncated below that
+        position, `decode` gets a diverging epoch and no records."""
         self.needs_leaders = True
         self._stops: dict[TopicPartition, int] = {}
         self._topic_ids: dict[str, bytes] = {}
@@ -276,7 +288,7 @@ class Fetcher(Generic[T]):
             if route is not None and route not in busy:
                 due.setdefault(route, {})[partition] = offset
         for route, offsets in due.items():
-            request = request_for(offsets, self._settings, self._topic_ids)
+            request = request_for(offsets, self._settings, self._topic_ids, self.last_epochs)
             newest = BY_NAME_VERSION if any(each.topic_id == ZERO_UUID for each in request.topics) else BY_ID_VERSION
             try:
                 lane = self._lanes.get(route) or self._connect(route)

@@ -7,16 +7,15 @@ import click
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.terminal.option_types import Milliseconds
 from odradek.cli.terminal.output import rows, say, warn
-from odradek.client.admin.open_transactions import ONGOING, open_transactions
+from odradek.client.admin.open_transactions import ONGOING, describe_producers, open_transactions
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
 from odradek.client.transaction import Transaction, TransactionError
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_producers import (
-    DescribeProducersRequest,
     PartitionResponse,
-    TopicRequest,
 )
 from odradek.network.protocol.messages.describe_transactions import DescribeTransactionsRequest
 from odradek.network.protocol.messages.list_transactions import ListTransactionsRequest
@@ -214,7 +213,6 @@ def _known_producers(client: ClusterClient) -> dict[int, set[tuple[str, int]]]:
 
 
 def _producers(client: ClusterClient, topic: str, partition: int) -> PartitionResponse:
-    request = DescribeProducersRequest(topics=[TopicRequest(name=topic, partition_indexes=[partition])])
-    answer: PartitionResponse = client.call_leader(topic, partition, request).topics[0].partitions[0]
+    answer = describe_producers(client, TopicPartition(topic, partition))
     check_code(answer.error_code, answer.error_message)
     return answer

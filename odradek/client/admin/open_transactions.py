@@ -2,17 +2,26 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Mapping
 from typing import TypeVar
 
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.describe_producers import (
+    DescribeProducersRequest,
+    PartitionResponse,
+    TopicRequest,
+)
 from odradek.network.protocol.messages.list_transactions import ListTransactionsRequest
 
 ONGOING = "Ongoing"
 LASTING_MS = 5_000
 """A reader that follows a topic mentions only a transaction that has held it for this long."""
 _NAMED_PARTITIONS = 5
+_NAMED_HOLDERS = 100
+"""For how many partitions the transaction is looked up, each with a request."""
 
 _Partition = TypeVar("_Partition", bound=tuple[str, int])
 
@@ -28,9 +37,44 @@ def open_transactions(client: ClusterClient, broker_id: int, prefix: str, timeou
 
 def stop_notice(offsets: Mapping[_Partition, int], option: str) -> str:
     """Says that a read goes no further than these offsets. `option` is the reader's way to read uncommitted records."""
+    return (
+        f"the read stops at an open transaction in {_places(offsets)}; later records can be read once it ends, or "
+        f"with {option}"
+    )
+
+
+def name_holders(client: ClusterClient, stable_offsets: Mapping[TopicPartition, int]) -> list[str]:
+    """A sentence for each transaction that begins at one of these offsets, with its id if the client may learn it."""
+    producers: dict[TopicPartition, int] = {}
+    names: dict[int, str] = {}
+    with contextlib.suppress(ApiError, OSError):
+        for partition, offset in sorted(stable_offsets.items())[:_NAMED_HOLDERS]:
+            for each in describe_producers(client, partition).active_producers:
+                if each.current_txn_start_offset == offset:
+                    producers[partition] = each.producer_id
+        request = ListTransactionsRequest(producer_id_filters=sorted(set(producers.values())))
+        for broker_id in client.brokers() if producers else ():
+            states = client.call_broker(broker_id, request).transaction_states
+            names |= {each.producer_id: each.transactional_id for each in states}
+    held: dict[str, dict[TopicPartition, int]] = {}
+    for partition, offset in stable_offsets.items():
+        holder = "an open transaction"
+        if (producer := producers.get(partition)) is not None:
+            holder = f"the open transaction {names.get(producer, f'of producer {producer}')}"
+        held.setdefault(holder, {})[partition] = offset
+    return [f"{holder} holds back {_places(offsets)}" for holder, offsets in sorted(held.items())]
+
+
+def describe_producers(client: ClusterClient, partition: TopicPartition) -> PartitionResponse:
+    """The leader's response, with its error code."""
+    topic = TopicRequest(name=partition.topic, partition_indexes=[partition.partition])
+    found: PartitionResponse = (
+        client.call_leader(*partition, DescribeProducersRequest(topics=[topic])).topics[0].partitions[0]
+    )
+    return found
+
+
+def _places(offsets: Mapping[_Partition, int]) -> str:
     places = [f"{topic}-{number} at offset {offset}" for (topic, number), offset in sorted(offsets.items())]
     more = f" and {len(places) - _NAMED_PARTITIONS} more" if len(places) > _NAMED_PARTITIONS else ""
-    return (
-        f"the read stops at an open transaction in {', '.join(places[:_NAMED_PARTITIONS])}{more}; later records "
-        f"can be read once it ends, or with {option}"
-    )
+    return ", ".join(places[:_NAMED_PARTITIONS]) + more

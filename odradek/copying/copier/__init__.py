@@ -1,0 +1,1 @@
+"""Copies committed records to the same offsets, between clusters and backups."""

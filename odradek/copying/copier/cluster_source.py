@@ -1,0 +1,271 @@
+"""Any Kafka cluster as the source of a copy. Nothing is written to it."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Generator, Iterable, Mapping, Sequence
+from itertools import islice
+from typing import cast
+
+from odradek.client.admin.configs import TOPIC_RESOURCE, describe_configs
+from odradek.client.admin.open_transactions import name_holders
+from odradek.client.admin.topics import TOPIC_PATIENCE_MS, described_topics
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
+from odradek.client.fetcher import Fetcher, FetchSettings
+from odradek.client.offsets import EARLIEST, LATEST, Offsets, find_offsets, maybe_remote
+from odradek.client.routing import Failure, is_retriable
+from odradek.copying.copier.rewriting import committed, mark_of
+from odradek.copying.copier.sides import BatchMark, Committed, SourceTopic, Tail, TopicFailure
+from odradek.log.errors import LogError
+from odradek.log.records.batch import Buffer, RecordBatch
+from odradek.log.records.old_formats import iter_entries
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.fetch import PartitionData
+from odradek.timer.clock import pause
+
+_READ_UNCOMMITTED, _READ_COMMITTED = 0, 1
+_LANES = 2
+"""A broker reads for one request while the response to the other is rewritten."""
+_IN_FLIGHT_BYTES = 24 << 20
+"""The responses of all brokers together, unless that leaves less than `_LEAST_RESPONSE_BYTES` for each."""
+_LEAST_RESPONSE_BYTES, _MOST_RESPONSE_BYTES = 256 << 10, 4 << 20
+_PROBE_BYTES = 32 << 10
+_WINDOW = 256
+"""Partitions that are read at a time. Each costs time in every request, although few fit into a full response."""
+_WAIT_MS = 100
+
+
+class ClusterSource:
+    """See `Source`."""
+
+    def __init__(self, client: ClusterClient) -> None:
+        self._client = client
+        self._described: dict[str, SourceTopic] = {}
+        self._epochs: dict[TopicPartition, tuple[int, int]] = {}
+        """Where the last read of a partition has ended, and the leader epoch of the batch before that."""
+
+    def describe(self, names: Collection[str]) -> list[SourceTopic | TopicFailure]:
+        client = self._client
+        topics = described_topics(client, client.clock, sorted(names), client.failover_timeout_ms)
+        failures = {
+            name: describe(each.error, None) for name, each in topics.items() if each.error and not each.partitions
+        }
+        partitions = [TopicPartition(name, number) for name, each in topics.items() for number in each.partitions]
+        starts = _offsets(client, partitions, EARLIEST, _READ_COMMITTED)
+        ends = _offsets(client, starts.found, LATEST, _READ_COMMITTED)
+        for partition, failure in (starts.failures | ends.failures).items():
+            failures.setdefault(partition.topic, f"{partition}: {_reason(failure)}")
+        present = [name for name in topics if name not in failures]
+        lifetimes = self._tombstone_lifetimes(present)
+        for name in present:
+            own = [TopicPartition(name, number) for number in sorted(topics[name].partitions)]
+            self._described[name] = SourceTopic(
+                name,
+                topics[name].topic_id,
+                [starts.found[each] for each in own],
+                [max(starts.found[each], ends.found[each]) for each in own],
+                lifetimes[name] is not None,
+                lifetimes[name],
+            )
+        return [TopicFailure(name, failures[name]) if name in failures else self._described[name] for name in topics]
+
+    def read(
+        self, ranges: Mapping[TopicPartition, range], dropped: Collection[str], *, is_probe: bool = False
+    ) -> Generator[Sequence[Committed | TopicFailure], None, None]:
+        share = _IN_FLIGHT_BYTES // (_LANES * max(1, len(self._client.brokers())))
+        size = min(max(share, _LEAST_RESPONSE_BYTES), _MOST_RESPONSE_BYTES)
+        settings = FetchSettings(
+            _READ_COMMITTED,
+            _WAIT_MS,
+            partition_bytes=_PROBE_BYTES if is_probe else size,
+            response_bytes=size,
+            lanes=_LANES,
+        )
+        topic_ids = {name: each.topic_id for name, each in self._described.items()}
+        return _Reading(self._client, settings, topic_ids, {} if is_probe else self._epochs).results(ranges, dropped)
+
+    def open_transactions(self) -> list[str]:
+        """A sentence for each transaction that has kept a partition at its end since `describe`."""
+        ends = {
+            TopicPartition(name, number): end
+            for name, topic in self._described.items()
+            for number, end in enumerate(topic.ends)
+        }
+        written = _offsets(self._client, ends, LATEST, _READ_UNCOMMITTED, is_patient=False).found
+        ahead = [partition for partition, end in written.items() if end > ends[partition]]
+        stable = _offsets(self._client, ahead, LATEST, _READ_COMMITTED, is_patient=False).found
+        return name_holders(self._client, {each: end for each, end in stable.items() if end == ends[each]})
+
+    def _tombstone_lifetimes(self, names: list[str]) -> dict[str, int | None]:
+        """None for a topic that is not compacted. One whose configs are denied may lose its tombstones at once."""
+        found = {name: self._described[name].tombstone_ms for name in names if name in self._described}
+        unknown = [name for name in names if name not in found]
+        for each in describe_configs(self._client, TOPIC_RESOURCE, unknown, ["cleanup.policy", "delete.retention.ms"]):
+            values = {config.name: config.value for config in each.configs}
+            is_compacted = "compact" in values.get("cleanup.policy", "compact")
+            found[each.resource_name] = int(values.get("delete.retention.ms", 0)) if is_compacted else None
+        return found
+
+
+class _Reading:
+    """One pass over some ranges. `epochs` is that of `ClusterSource`, and is kept up to date."""
+
+    def __init__(
+        self,
+        client: ClusterClient,
+        settings: FetchSettings,
+        topic_ids: Mapping[str, bytes],
+        epochs: dict[TopicPartition, tuple[int, int]],
+    ) -> None:
+        self._client = client
+        self._epochs = epochs
+        self._failures: list[TopicFailure] = []
+        self._exhausted: set[TopicPartition] = set()
+        """Their last response had no records, although the log reaches the end of the range."""
+        self._fetcher: Fetcher[Committed] = Fetcher(
+            client,
+            client.clock,
+            settings,
+            self._decode,
+            on_error=lambda error: self._failures.append(TopicFailure(error.partition.topic, str(error))),
+        )
+        self._fetcher.route({}, topic_ids)
+
+    def results(
+        self, ranges: Mapping[TopicPartition, range], dropped: Collection[str]
+    ) -> Generator[Sequence[Committed | TopicFailure], None, None]:
+        fetcher, clock = self._fetcher, self._client.clock
+        waiting = (each for each in ranges if ranges[each] and each.topic not in dropped)
+        found_ms = clock.monotonic_ms()
+        try:
+            while True:
+                fetcher.unassign(
+                    [*fetcher.out_of_range, *(each for each in fetcher.positions if each.topic in dropped)]
+                )
+                if len(fetcher.positions) <= _WINDOW // 2:
+                    self._assign({each: ranges[each] for each in islice(waiting, _WINDOW - len(fetcher.positions))})
+                if not fetcher.positions:
+                    return
+                found = next(fetcher.read())
+                if not found and fetcher.is_caught_up:
+                    found = self._finish_exhausted(ranges)
+                    if clock.monotonic_ms() - found_ms > self._client.failover_timeout_ms:
+                        self._failures += [
+                            TopicFailure(each.topic, f"{each}: the source returns no records at offset {offset}")
+                            for each, offset in fetcher.positions.items()
+                        ]
+                failures, self._failures = self._failures, []
+                yield [*found, *failures]
+                if found or failures or not fetcher.is_caught_up:
+                    found_ms = clock.monotonic_ms()
+        finally:
+            fetcher.close()
+
+    def _assign(self, ranges: Mapping[TopicPartition, range]) -> None:
+        for partition, wanted in ranges.items():
+            position, epoch = self._epochs.get(partition, (-1, -1))
+            self._fetcher.last_epochs[partition] = epoch if position == wanted.start else -1
+        self._fetcher.assign(
+            {each: it.start for each, it in ranges.items()}, {each: it.stop for each, it in ranges.items()}
+        )
+
+    def _decode(
+        self, partition: TopicPartition, data: PartitionData, first: int, stop: int | None
+    ) -> tuple[int | None, Committed | None]:
+        assert stop is not None
+        if data.diverging_epoch.end_offset >= 0:
+            reason = f"{partition} was truncated at the source below offset {first}, up to which it is copied"
+            self._failures.append(TopicFailure(partition.topic, reason))
+            return None, None
+        self._exhausted.discard(partition)
+        if not data.records:
+            if data.last_stable_offset >= stop:
+                self._exhausted.add(partition)
+            return first, None
+        aborted = ((each.first_offset, each.producer_id) for each in data.aborted_transactions or ())
+        try:
+            found, epoch = committed(partition, cast(Buffer, data.records), aborted, range(first, stop))
+        except LogError as error:
+            self._failures.append(TopicFailure(partition.topic, f"{partition}, from offset {first}: {error}"))
+            return None, None
+        if found.position == first:  # the response had room only for a part of a batch
+            return first, None
+        self._epochs[partition] = found.position, epoch
+        self._fetcher.last_epochs[partition] = epoch
+        return found.position, found
+
+    def _finish_exhausted(self, ranges: Mapping[TopicPartition, range]) -> list[Committed]:
+        """End the partitions whose last records compaction has removed, unless a download may be under way."""
+        positions = {each: offset for each, offset in self._fetcher.positions.items() if each in self._exhausted}
+        done = positions.keys() - maybe_remote(self._client, self._client.clock, positions)
+        self._fetcher.unassign(done)
+        if not done:
+            pause(self._client.clock, self._client.retry_backoff_ms)
+        return [Committed(each, ranges[each].stop, bytearray(), is_cleaned=True) for each in done]
+
+
+def tails(client: ClusterClient, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, Tail]:
+    """How far these partitions of a cluster have got. Raises CommandError if one cannot be read."""
+    starts = _offsets(client, partitions, EARLIEST, _READ_UNCOMMITTED)
+    ends = _offsets(client, starts.found, LATEST, _READ_UNCOMMITTED)
+    for partition, failure in (starts.failures | ends.failures).items():
+        raise CommandError(f"{partition}: {_reason(failure)}")
+    marks: dict[TopicPartition, BatchMark] = {}
+    before = {each: end for each, end in ends.found.items() if end > starts.found[each]}
+    for _ in range(2):  # the last batch, or the one before a last empty one
+        found = _batches_before(client, before)
+        marks |= {each: mark for each, mark in found.items() if mark.record_count}
+        before = {
+            each: mark.base_offset
+            for each, mark in found.items()
+            if not mark.record_count and mark.base_offset > starts.found[each]
+        }
+    return {each: Tail(starts.found[each], end, marks.get(each)) for each, end in ends.found.items()}
+
+
+def _batches_before(client: ClusterClient, ends: Mapping[TopicPartition, int]) -> dict[TopicPartition, BatchMark]:
+    """The batch that holds the offset before each end, or else the next one."""
+    marks: dict[TopicPartition, BatchMark] = {}
+
+    def decode(
+        partition: TopicPartition, data: PartitionData, first: int, stop: int | None
+    ) -> tuple[int | None, bool | None]:
+        batch = next(iter_entries(cast(Buffer, data.records or b"")), None)
+        if isinstance(batch, RecordBatch):
+            marks[partition] = mark_of(batch)
+        return (first, None) if batch is None else (None, True)
+
+    settings = FetchSettings(wait_ms=_WAIT_MS, partition_bytes=_PROBE_BYTES)
+    fetcher = Fetcher(client, client.clock, settings, decode)
+    for _ in fetcher.read_all({each: end - 1 for each, end in ends.items()}, ends):
+        if fetcher.is_caught_up and not maybe_remote(client, client.clock, fetcher.positions):
+            break
+    fetcher.close()
+    return marks
+
+
+def _offsets(
+    client: ClusterClient, partitions: Iterable[TopicPartition], mark: int, isolation: int, *, is_patient: bool = True
+) -> Offsets:
+    """Waits for as long as a failover takes, unless the partition does not exist."""
+
+    def should_retry(failure: Failure, retries: int, elapsed_ms: int) -> bool:
+        is_unknown = isinstance(failure, ApiError) and failure.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        patience_ms = TOPIC_PATIENCE_MS if is_unknown else client.failover_timeout_ms
+        return is_patient and is_retriable(failure) and elapsed_ms < patience_ms
+
+    return find_offsets(
+        client,
+        client.clock,
+        dict.fromkeys(partitions, mark),
+        isolation,
+        should_retry=should_retry,
+        topics=client.known_topics(),
+        longest_timeout_ms=client.request_timeout_ms,
+    )
+
+
+def _reason(failure: Failure) -> str:
+    return describe(failure.code, None) if isinstance(failure, ApiError) else str(failure)

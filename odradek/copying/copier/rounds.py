@@ -1,0 +1,295 @@
+"""The copier. Each round brings a target up to the ends that its source has when the round begins.
+
+It stores nothing itself, so after any interruption it goes on from the target's tails.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing as closed
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from odradek.copying.copier.rewriting import gap_batch
+from odradek.copying.copier.sides import BatchMark, Committed, Piece, Source, SourceTopic, Tail, Target, TopicFailure
+from odradek.log.cleaner.threads import Throttler
+from odradek.log.topic_partition import TopicPartition
+from odradek.timer.clock import Clock
+
+_PASSES = 4
+"""How often a round looks at a topic whose start moves past the copier, or that has to be taken afresh."""
+_CURE = "delete the topic on the target to copy it afresh"
+
+
+class CopyProgress(NamedTuple):
+    copied_bytes: int
+    """Since the copier was made."""
+    read_offsets: int
+    """Likewise."""
+    lag: int
+
+
+@dataclass(slots=True)
+class _Cursor:
+    """One partition. The target has `start` up to `end`, and the source has been read up to `position`."""
+
+    start: int
+    end: int
+    position: int
+    last: BatchMark | None
+    checked_end: int
+    complete_ms: int
+    missed_below: int
+    """The source's end when a copy that has records was resumed. It may have missed tombstones below that."""
+
+    @property
+    def is_empty(self) -> bool:
+        return self.start == self.end
+
+    @property
+    def ends_with_gap(self) -> bool:
+        return not self.is_empty and (self.last is None or self.last.end < self.end)
+
+
+class Copier:
+    """Copies the topics `names`. Those that fail move from `topics` to `failures`, with their reasons.
+
+    `bytes_per_second` is 0 for no limit. `warn` is told why a partition is taken afresh.
+    """
+
+    def __init__(
+        self,
+        source: Source,
+        target: Target,
+        clock: Clock,
+        names: Iterable[str],
+        *,
+        bytes_per_second: int = 0,
+        on_progress: Callable[[CopyProgress], None] = lambda progress: None,
+        warn: Callable[[str], None] = lambda text: None,
+    ) -> None:
+        self._source = source
+        self._target = target
+        self._clock = clock
+        self._names = sorted(set(names))
+        self._throttle = Throttler(bytes_per_second, clock)
+        self._on_progress = on_progress
+        self._warn = warn
+        self._cursors: dict[TopicPartition, _Cursor] = {}
+        self._stale: dict[str, dict[int, str]] = {}
+        """By topic, the partitions that are to be taken afresh, and why."""
+        self._dropped: set[str] = set()
+        """The topics that have failed or are stale."""
+        self._copied_bytes = self._read_offsets = 0
+        self.topics: dict[str, SourceTopic] = {}
+        self.failures: dict[str, str] = {}
+
+    @property
+    def ends(self) -> dict[TopicPartition, int]:
+        """The target's ends. They are durable between rounds."""
+        return {partition: cursor.end for partition, cursor in self._cursors.items()}
+
+    def lag(self) -> int:
+        """How many offsets are left to read, up to the source's ends in `topics`."""
+        return sum(map(len, self._unread(self.topics).values()))
+
+    def catch_up(self, closing: bool = False) -> None:
+        """Run one round. With `closing`, the target also gets the offsets after the last records, such as markers'.
+
+        Without it they wait for the next records, because no empty batch may follow another.
+        """
+        names: Collection[str] = self._names
+        for _ in range(_PASSES):
+            self._align([name for name in names if name not in self.failures])
+            self._copy(self._unread(names))
+            if closing:
+                self._close_gaps()
+            self._fail(self._target.flush())
+            names = {*self._stale, *(each.topic for each in self._unread(names))}
+            if not names:
+                return
+        self._fail([TopicFailure(name, "the source deletes its records faster than they are copied") for name in names])
+
+    def _align(self, names: Sequence[str]) -> None:
+        """Describe the topics, and make sure that the source continues each partition of the target."""
+        unprepared = []
+        for topic in self._source.describe(names) if names else ():
+            if isinstance(topic, TopicFailure):
+                self._fail([topic])
+            elif (known := self.topics.get(topic.name)) and known.topic_id != topic.topic_id:
+                self._fail([TopicFailure(topic.name, "it was deleted and created again at the source")])
+            elif not known or len(topic.ends) >= len(known.ends):  # a broker may not know new partitions yet
+                self.topics[topic.name] = topic
+                unprepared += [] if known and len(known.ends) == len(topic.ends) else [topic]
+        resumed = self._prepare(unprepared)
+        self._check_bounds(names)
+        self._compare(resumed)
+        self._start_afresh()
+        self._move_starts(names)
+
+    def _prepare(self, topics: Sequence[SourceTopic]) -> list[TopicPartition]:
+        """Take the target's tails. Returns the partitions that have records which this copier has not written."""
+        resumed = []
+        for name, tails in (self._target.prepare(topics) if topics else {}).items():
+            if isinstance(tails, TopicFailure):
+                self._fail([tails])
+                continue
+            for number, (tail, end) in enumerate(zip(tails, self.topics[name].ends, strict=False)):
+                partition = TopicPartition(name, number)
+                known = self._cursors.get(partition)
+                if known is None or known.end != tail.end or tail.start == tail.end:
+                    self._cursors[partition] = _cursor_at(tail, end)
+                    resumed += [] if tail.last is None else [partition]
+        return resumed
+
+    def _check_bounds(self, names: Collection[str]) -> None:
+        for partition, cursor, start, end in self._partitions(names):
+            reached = max(cursor.position, cursor.checked_end)
+            if end < reached:
+                self._break(partition, f"was truncated at the source: it ends at {end}, and the copy at {reached}")
+            elif start > reached and not cursor.is_empty:
+                self._break(
+                    partition, f"lost the offsets {reached} to {start - 1} at the source before they were copied"
+                )
+
+    def _compare(self, partitions: Iterable[TopicPartition]) -> None:
+        """Check that the source still has the last batch of each, unless it has deleted those offsets."""
+        marks = {
+            each: mark
+            for each in partitions
+            if each.topic in self.topics
+            and each.partition not in self._stale.get(each.topic, ())
+            and (mark := self._cursors[each].last)
+            and mark.base_offset >= self.topics[each.topic].starts[each.partition]
+        }
+        found: dict[TopicPartition, BatchMark | None] = {}
+        ranges = {each: range(mark.base_offset, mark.end) for each, mark in marks.items()}
+        with closed(self._source.read(ranges, self.failures, is_probe=True)) as reads:
+            for results in reads:
+                for each in self._without_failures(results):
+                    found[each.partition] = each.last or found.get(each.partition)
+        for partition, mark in found.items():
+            if (topic := self.topics.get(partition.topic)) and not _is_same(marks[partition], mark, topic.is_compacted):
+                offset = marks[partition].base_offset
+                self._break(partition, f"has other records at offset {offset} at the source than in the copy")
+
+    def _break(self, partition: TopicPartition, problem: str) -> None:
+        """The source does not continue the copy."""
+        if self._target.keeps_earlier_copies:
+            self._outdate(partition, problem)
+        else:
+            self._fail([TopicFailure(partition.topic, f"{partition} {problem}; {_CURE}")])
+
+    def _outdate(self, partition: TopicPartition, problem: str) -> None:
+        self._stale.setdefault(partition.topic, {})[partition.partition] = problem
+        self._dropped.add(partition.topic)
+
+    def _start_afresh(self) -> None:
+        stale, self._stale, self._dropped = self._stale, {}, set(self.failures)
+        for name, problems in stale.items():
+            first, *others = sorted(problems)
+            more = f", as are {len(others)} more of its topic" if others else ""
+            self._warn(f"{name}-{first} {problems[first]}; it is copied afresh{more}")
+            self._target.discard(self.topics[name], problems)
+        self._prepare([self.topics[name] for name in stale])
+
+    def _move_starts(self, names: Collection[str]) -> None:
+        """Follow the source's deletions: first within each copy, and then beyond those that are empty."""
+        for is_beyond in (False, True):
+            starts = {
+                partition: offset
+                for partition, cursor, start, _ in self._partitions(names)
+                if (offset := start if is_beyond else min(start, cursor.end)) > cursor.start
+            }
+            for partition, start in starts.items():
+                cursor = self._cursors[partition]
+                cursor.start, cursor.end, cursor.position = start, max(start, cursor.end), max(start, cursor.position)
+            if starts:
+                self._fail(self._target.move_starts(starts))
+
+    def _copy(self, ranges: Mapping[TopicPartition, range]) -> None:
+        lag = self.lag()
+        with closed(self._source.read(ranges, self._dropped)) as reads:
+            for results in reads:
+                before = self._read_offsets
+                pieces = [piece for each in self._without_failures(results) if (piece := self._advance(each))]
+                if pieces:
+                    self._fail(self._target.write(pieces))
+                size = sum(len(each.data) for each in pieces)
+                self._copied_bytes += size
+                lag -= self._read_offsets - before
+                self._on_progress(CopyProgress(self._copied_bytes, self._read_offsets, lag))
+                self._throttle(size)
+
+    def _advance(self, found: Committed) -> Piece | None:
+        partition, cursor = found.partition, self._cursors[found.partition]
+        if found.is_cleaned and self._may_miss_tombstones(partition):
+            for each, other, _, _ in self._partitions([partition.topic]):
+                if other.position < other.missed_below:  # all at once, or each would cost a pass
+                    self._outdate(each, "may have lost a tombstone to compaction since it was last copied")
+            return None
+        self._read_offsets += found.position - cursor.position
+        cursor.position = found.position
+        if found.last is None:
+            return None
+        if found.base_offset > cursor.end and not cursor.ends_with_gap:
+            found.data[:0] = gap_batch(cursor.end, found.base_offset)
+        piece = Piece(partition, cursor.end, found.last.end, found.data)
+        cursor.end, cursor.last = piece.end, found.last
+        return piece
+
+    def _may_miss_tombstones(self, partition: TopicPartition) -> bool:
+        cursor, lifetime_ms = self._cursors[partition], self.topics[partition.topic].tombstone_ms
+        is_late = lifetime_ms is not None and self._clock.wall_ms() - cursor.complete_ms >= lifetime_ms
+        return is_late and cursor.position < cursor.missed_below
+
+    def _close_gaps(self) -> None:
+        pieces = []
+        for partition, cursor, _, end in self._partitions(self.topics):
+            if cursor.end < end <= cursor.position and partition.topic not in self._dropped:
+                if cursor.ends_with_gap:
+                    self._outdate(partition, "has grown without committed records since its copy was closed")
+                else:
+                    pieces.append(Piece(partition, cursor.end, end, bytearray(gap_batch(cursor.end, end))))
+                    cursor.end = end
+        if pieces:
+            self._fail(self._target.write(pieces))
+
+    def _unread(self, names: Collection[str]) -> dict[TopicPartition, range]:
+        return {each: range(it.position, end) for each, it, _, end in self._partitions(names) if it.position < end}
+
+    def _partitions(self, names: Collection[str]) -> Iterator[tuple[TopicPartition, _Cursor, int, int]]:
+        """Each partition of the topics that have not failed, with its start and its end at the source."""
+        for name in sorted(names):
+            topic = self.topics.get(name)
+            for number, (start, end) in enumerate(zip(topic.starts, topic.ends, strict=True) if topic else ()):
+                if cursor := self._cursors.get(partition := TopicPartition(name, number)):
+                    yield partition, cursor, start, end
+
+    def _without_failures(self, results: Sequence[Committed | TopicFailure]) -> list[Committed]:
+        self._fail([each for each in results if isinstance(each, TopicFailure)])
+        return [each for each in results if isinstance(each, Committed) and each.partition in self._cursors]
+
+    def _fail(self, failures: Iterable[TopicFailure]) -> None:
+        for name, reason in failures:
+            self.failures.setdefault(name, reason)
+            self._dropped.add(name)
+            self._stale.pop(name, None)
+            if topic := self.topics.pop(name, None):
+                for number in range(len(topic.ends)):
+                    self._cursors.pop(TopicPartition(name, number), None)
+
+
+def _cursor_at(tail: Tail, source_end: int) -> _Cursor:
+    missed_below = source_end if tail.start < tail.end else 0
+    return _Cursor(tail.start, tail.end, tail.end, tail.last, tail.checked_end, tail.complete_ms, missed_below)
+
+
+def _is_same(copied: BatchMark, original: BatchMark | None, is_compacted: bool) -> bool:
+    """Whether the batches are equal, but for what a cleaner may have done to either."""
+    if not is_compacted:
+        return copied == original
+    if original is None:
+        return True
+    is_thinned = copied.record_count != original.record_count
+    return copied[:2] == original[:2] and (is_thinned or copied.max_timestamp == original.max_timestamp)

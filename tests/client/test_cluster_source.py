@@ -1,0 +1,71 @@
+"""A real cluster as the copier's source."""
+
+from confluent_kafka import Producer
+
+from odradek.copying.copier.cluster_source import ClusterSource, tails
+from odradek.copying.copier.rounds import Copier
+from odradek.log.topic_partition import TopicPartition
+from tests.support import wire
+from tests.support.copy_models import ModelTarget
+from tests.support.polling import eventually
+
+
+def copier_of(client, *names):
+    source, target = ClusterSource(client), ModelTarget()
+    return source, target, Copier(source, target, client.clock, names)
+
+
+def values_in(target, partition):
+    return [(each.offset, each.value) for each in target.copies[partition].records]
+
+
+def test_only_committed_records_are_copied_and_an_open_transaction_is_named(cluster, client, topic):
+    name = wire.fresh_name("tx")
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": name})
+    producer.init_transactions(30)
+    for value, end in [(b"a", producer.commit_transaction), (b"b", producer.abort_transaction), (b"c", int)]:
+        producer.begin_transaction()
+        producer.produce(topic.name, value, partition=0)
+        producer.flush(30)
+        end(30)
+    source, target, copier = copier_of(client, topic.name, "missing")
+    copier.catch_up()
+    assert list(copier.failures) == ["missing"]
+    assert "UNKNOWN_TOPIC_OR_PARTITION" in copier.failures["missing"]
+    assert values_in(target, topic.first) == [(0, b"a")]
+    assert source.open_transactions() == [f"the open transaction {name} holds back {topic.first} at offset 4"]
+    producer.commit_transaction(30)
+    eventually(lambda: copier.catch_up(closing=True) or copier.ends[topic.first] == 6)
+    assert values_in(target, topic.first) == [(0, b"a"), (4, b"c")]
+    assert source.open_transactions() == []
+
+
+def test_a_copy_follows_a_new_leader_and_resumes(client, topic):
+    topic.write(b"a", b"b")
+    _, target, copier = copier_of(client, topic.name)
+    copier.catch_up()
+    topic.move()
+    topic.write(b"c")
+    copier.catch_up()
+    topic.write(b"d")
+    resumed = Copier(ClusterSource(client), target, client.clock, [topic.name])
+    resumed.catch_up()
+    assert not copier.failures
+    assert not resumed.failures
+    assert values_in(target, topic.first) == list(enumerate([b"a", b"b", b"c", b"d"]))
+    found = tails(client, [topic.first, topic.second])
+    assert (found[topic.first].last[:3], found[topic.second].last) == ((3, 4, 1), None)
+
+
+def test_more_partitions_than_are_read_at_a_time(cluster, client):
+    partitions = 300
+    name = cluster.create_topic(partitions=partitions)
+    producer = Producer({"bootstrap.servers": cluster.bootstrap})
+    for number in range(partitions):
+        producer.produce(name, b"%d" % number, partition=number)
+    assert not producer.flush(60)
+    _, target, copier = copier_of(client, name)
+    copier.catch_up()
+    for number in range(partitions):
+        assert values_in(target, TopicPartition(name, number)) == [(0, b"%d" % number)]
+    cluster.delete_topic(name)
