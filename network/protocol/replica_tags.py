@@ -58,7 +58,7 @@ class History(IntEnum):
 
     OWN = 0
     ADOPTED = 1
-    """The log had no topic id, and has yet to be compared with a leader's."""
+    """The log had no topic id, or was left over from another history. It has yet to be compared with a leader's."""
     NEWER = 2
     """It shows that ZooKeeper has gone back, but the partition had a leader, whose state no replica may void."""
     AHEAD = 3

@@ -1,7 +1,8 @@
 """Deletes the replicas that a reassignment has removed while their broker was away.
 
 The controller sends StopReplica once, and only to a live broker. That the assignment lacks this broker is no reason to
-delete, since ZooKeeper may have gone back to a backup. The assigned replicas must also have the records.
+delete, since ZooKeeper may have gone back to a backup. The leader must also have the same records, unless it has
+deleted those offsets. A log that has once shown signs of a restore gets a history mark, so it stays even then.
 """
 
 from __future__ import annotations
@@ -13,14 +14,18 @@ from typing import Final
 
 from odradek.broker.cluster.metadata_cache import MetadataCache, PartitionMetadata
 from odradek.broker.replication.partitions import Partitions
-from odradek.broker.replication.repair.peers import NO_ANSWER, Peers
+from odradek.broker.replication.repair.comparison import is_copy
+from odradek.broker.replication.repair.peers import NO_ANSWER, FormerReplica, Peers
 from odradek.broker.replication.repair.repairs import Rounds
+from odradek.broker.replication.replica.history import store_history
 from odradek.controller.elections.eligibility import is_restore_between
 from odradek.log.directory.log_dir import Lane
+from odradek.log.errors import LogError
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.replica_tags import LogSummary, carried
+from odradek.network.protocol.replica_tags import History, LogSummary, carried
+from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.news import News
 from odradek.timer.scheduler import Scheduler
 from odradek.timer.worker import Workers
@@ -84,6 +89,8 @@ class Leftovers:
         log, known = found
         try:
             objection = self._objection(log, known)
+        except LogError as error:
+            objection = f"its records cannot be compared with the leader's ({error})"
         except NO_ANSWER:
             return False
         if objection:
@@ -102,12 +109,12 @@ class Leftovers:
         Records above the high watermark count too: it lags after a crash, and the election may have been unclean.
         """
         tp, epoch, end = log.topic_partition, log.latest_epoch, log.log_end_offset
-        if not log.size:
+        if not log.size or log.log_start_offset == end:
             return None
         if epoch is None or log.notes.has_history_mark:
             return "its history cannot be compared with the leader's"
         if epoch >= known.leader_epoch or is_restore_between(epoch, known.leader_epoch):
-            return "ZooKeeper may have gone back to a backup"
+            return _marked(log, "ZooKeeper may have gone back to a backup")
         theirs = self._peers.epoch_end(tp, known.leader, known.leader_epoch, epoch)
         own_epoch, own_end = log.leader_epoch_cache.end_offset_for(theirs.leader_epoch, end)
         if own_epoch != theirs.leader_epoch or min(own_end, theirs.end_offset) < end:
@@ -115,4 +122,14 @@ class Leftovers:
         summary = carried(theirs, LogSummary) or LogSummary()
         if summary.damage or summary.passed or not summary.is_readable:
             return "the leader's log is damaged"
+        former = FormerReplica(tp, log.topic_id or ZERO_UUID, known.leader)
+        leader_end = self._peers.epoch_end(tp, known.leader, known.leader_epoch, known.leader_epoch).end_offset
+        if not is_copy(log, partial(self._peers.batches, former, known.leader, to_log_end=True), leader_end):
+            return _marked(log, "the leader has other records at its offsets")
         return None
+
+
+def _marked(log: PartitionLog, objection: str) -> str:
+    """Stores that the log's epochs prove nothing, and returns the `objection`."""
+    store_history(log, History.ADOPTED)
+    return objection

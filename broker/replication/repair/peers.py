@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager, suppress
+from typing import NamedTuple
 
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
 from odradek.broker.config.kafka_config import KafkaConfig
@@ -34,6 +35,14 @@ _FIRST_FLEXIBLE = 4
 _LAST_FETCH_BY_NAME, _LAST_WITH_REPLICA_ID = 12, 14
 _WAIT_MS = 500
 _REUSE_MS = 200
+
+
+class FormerReplica(NamedTuple):
+    """What a fetch needs to know of a partition that is no longer assigned to this broker."""
+
+    topic_partition: TopicPartition
+    topic_id: bytes
+    leader_id: int
 
 
 class Peers:
@@ -92,7 +101,9 @@ class Peers:
             raise ApiError(ErrorCode.of(answer.error_code))
         return answer
 
-    def batches(self, partition: Partition, broker: int, offsets: range, *, to_log_end: bool = False) -> Batches:
+    def batches(
+        self, partition: Partition | FormerReplica, broker: int, offsets: range, *, to_log_end: bool = False
+    ) -> Batches:
         """See `Copy.read`. Raises `NO_ANSWER`, also at its high watermark, and `CorruptRecordError`.
 
         Fetches start with one batch and double, so at most about twice the bytes of the offsets are transferred. With
@@ -132,7 +143,7 @@ class Peers:
     def _fetch(
         self,
         connection: Connection,
-        partition: Partition,
+        partition: Partition | FormerReplica,
         broker: int,
         offset: int,
         max_bytes: int,

@@ -26,6 +26,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
 )
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.protocol.replica_tags import MARK, Standing, carried
+from tests.campaign.tiered.leftovers import reassignment
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.client import Client
 from tests.simulation.real.files import Directory
@@ -131,6 +132,17 @@ class Site:
         wanted = [TopicPartitions(topic=TP.topic, partitions=[0])]
         request = ElectLeadersRequest(election_type=election_type, topic_partitions=wanted, timeout_ms=2_000)
         return self.ask(controller, request, 2).replica_election_results[0].partition_result[0].error_code
+
+    def move(self, *replicas):
+        response = self.ask(4, reassignment(*TP, list(replicas)), 0)
+        assert response.responses[0].partitions[0].error_code == 0, response
+        self.wait(lambda: set(self.state.isr) == set(replicas))
+
+    def restore_at_once(self, backup):
+        """Puts a copy of ZooKeeper in its place, while no broker runs. The sessions in it have expired."""
+        self.cluster.zookeeper = backup
+        for session_id in backup.session_ids:
+            backup.expire(session_id)
 
     def configure(self, name, value):
         resource = AlterConfigsResource(

@@ -7,27 +7,24 @@ only reads. It proceeds in slices, so that the fetcher's other partitions stay i
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import closing
 from typing import Final
 
 from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.repair.comparison import NOT_THERE, own_batches
 from odradek.broker.replication.repair.peers import Batches
 from odradek.log.errors import CorruptRecordError, LogError
-from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records.old_formats import iter_entries
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ApiError
 
 ReadBatches = Callable[[Partition, int, range], Batches]
 """Returns the batches that a broker has at some offsets of a partition, also above its high watermark."""
 
 ROUND_BYTES: Final = 16 << 20
-_READ_BYTES: Final = 1 << 20
 _LOG_BYTES: Final = 256 << 10
 """The round trips for a log count as this many bytes, however small it is."""
-_NOT_THERE: Final = ErrorCode.OFFSET_OUT_OF_RANGE, ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE
 
 
 class Copies:
@@ -49,7 +46,7 @@ class Copies:
         except (LogError, CorruptRecordError):
             found = False
         except ApiError as error:
-            if error.code not in _NOT_THERE:
+            if error.code not in NOT_THERE:
                 raise
             found = False
         if found is not None:
@@ -66,28 +63,13 @@ class Copies:
             return None
         self._bytes_left -= _LOG_BYTES
         with closing(self._read(partition, partition.leader_id, range(start, end))) as batches:
-            for theirs, own in zip(batches, _stored(log, start), strict=False):
-                if bytes(theirs.view) != own:
+            for theirs, own in zip(batches, own_batches(log, start), strict=False):
+                if bytes(theirs.view) != bytes(own.view):
                     return False
                 if theirs.last_offset + 1 >= end:
                     return True
                 self._equal_below[tp] = log, epoch, theirs.last_offset + 1
-                self._bytes_left -= len(own)
+                self._bytes_left -= len(own.view)
                 if self._bytes_left <= 0:
                     return None
         return False
-
-
-def _stored(log: PartitionLog, offset: int) -> Iterator[bytes]:
-    """Yields the bytes of each batch from `offset` on."""
-    while True:
-        records, start = log.read(offset, _READ_BYTES, FetchIsolation.LOG_END, True).records, offset
-        try:
-            data = records.read()
-        finally:
-            records.release()
-        for batch in iter_entries(data, strict_magic=True):
-            yield bytes(batch.view)
-            offset = batch.last_offset + 1
-        if offset <= start:
-            return
