@@ -46,6 +46,7 @@ class ControllerContext:
         self.topics_deletion_started: set[str] = set()
         self.topics_ineligible: set[str] = set()
         self.unvoided: set[TopicPartition] = set()  # states from a backup that could not be written yet
+        self.absent_since: dict[int, int] = {}  # the zxid since which a broker has been told nothing, if that is noted
         self.ballots = Ballots(self, self._timing)
         self.absences = Absences(self._timing, self._needs_leader)
         # Indexes over the above.
@@ -171,6 +172,11 @@ class ControllerContext:
         self.by_leader[state.leader].add(partition)
         self._update_imbalance(partition)
         self.ballots.note_leadership(partition, before, state)
+
+    @property
+    def is_from_backup(self) -> bool:
+        """Whether a partition still waits for the comparison that follows a restore of ZooKeeper."""
+        return bool(self.unvoided) or any(each.eligibility.is_restored for each in self.leadership.values())
 
     def partitions_with_leaders(self) -> list[TopicPartition]:
         """Partitions with leadership information whose topic is not being deleted."""

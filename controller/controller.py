@@ -38,6 +38,7 @@ from odradek.controller.state_machines.replicas import ReplicaStateMachine
 from odradek.controller.states import PartitionReplica
 from odradek.controller.topics.changes import TopicChanges
 from odradek.controller.topics.deletion import TopicDeletion
+from odradek.controller.topics.untold import take_over_absences, untold_among
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.session import ChildHandler, DataHandler, SessionExpiredError, SessionHandler
 from odradek.controller.zk.znodes import paths
@@ -251,6 +252,7 @@ class Controller(ControllerRequests):
         if not has_returned:
             survey.ask_all()  # the brokers respond while the partitions are read
         make_up_for(context, zk, void_declared(core, self._topics.load()))
+        take_over_absences(context, zk)
         if has_returned:
             survey.ask_all()
         self._brokers.watch(context.brokers)
@@ -291,8 +293,9 @@ class Controller(ControllerRequests):
             self._zk.delete_topic_markers(sorted(unknown), self._core.fence)
         ineligible = {partition.topic for partition in context.reassigning}
         for topic in queued - unknown:
-            replicas: list[PartitionReplica] = context.replicas_of_topic(topic)
-            if not all(context.is_replica_online(item.replica, item.partition) for item in replicas):
+            replicas = context.replicas_of_topic(topic)
+            offline = {each for each in replicas if not context.is_replica_online(each.replica, each.partition)}
+            if offline - untold_among(context, self._zk, sorted(offline)):
                 ineligible.add(topic)
         return queued - unknown, ineligible
 

@@ -43,16 +43,19 @@ class DefaultReplication:
         def look_up() -> None:
             if not self._known.keys() >= (live := self._metadata_cache.snapshot.brokers.keys()):
                 with suppress(ZkError):
-                    self.machine_of({*live, *self._holders()})
+                    self.machine_of(self._with_partners(live))
 
         if self._syncs or not self._config.originals.keys() >= {FACTOR, MIN_ISR}:
             scheduler.schedule("look-up-machines", look_up, _LOOK_UP_MS, _LOOK_UP_MS)
 
     def absent(self, live: Collection[int]) -> list[list[int]]:
-        """The brokers that hold replicas, for each machine that is down. Empty unless a default topic needs them."""
+        """The brokers that share a partition with a live one, for each machine that is down.
+
+        It is empty unless a default topic needs them. Any other absent broker may be an earlier id of a live one.
+        """
         if self._config.is_set(FACTOR) or len(running := self._machines(live)) >= DEFAULT_REPLICAS:
             return []
-        holders = self._holders()
+        holders = self._with_partners(live)
         machine_of, found = self.machine_of(holders), dict[int, list[int]]()
         for broker in sorted(holders):
             if machine_of[broker] not in running:
@@ -73,7 +76,7 @@ class DefaultReplication:
         factor = self.factor(live, self.absent(live))
         if entry.name == FACTOR:
             return _with_default(entry, factor)
-        machines = min(factor, len(self._machines({*live, *self._holders()})))
+        machines = min(factor, len(self._machines(self._with_partners(live))))
         if is_flush:
             return _with_default(entry, 1) if machines == 1 else entry
         return _with_default(entry, default_min_isr(machines))
@@ -106,9 +109,11 @@ class DefaultReplication:
     def _syncs(self) -> bool:
         return self._config.get_bool("odradek.default.sync.enable") and not self._config.is_set(_BROKER_FLUSH)
 
-    def _holders(self) -> set[int]:
+    def _with_partners(self, live: Collection[int]) -> set[int]:
+        """These brokers, and all that share a partition with one of them."""
         topics = self._metadata_cache.snapshot.topics.values()
-        return set[int]().union(*{each.replicas for partitions in topics for each in partitions.values()})
+        found, assigned = set(live), {each.replicas for partitions in topics for each in partitions.values()}
+        return found.union(*(each for each in assigned if not found.isdisjoint(each)))
 
     def _machines(self, brokers: Collection[int]) -> set[int]:
         return set(map(self.machine_of(brokers).__getitem__, brokers))

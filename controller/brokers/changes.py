@@ -16,6 +16,7 @@ from odradek.controller.partitions.reassignment import Reassignment
 from odradek.controller.partitions.replica_reports import take_reports
 from odradek.controller.states import PartitionReplica, ReplicaStatus
 from odradek.controller.topics.deletion import TopicDeletion
+from odradek.controller.topics.untold import end_absences
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.machines import machine_by_broker, read_machines
 from odradek.controller.zk.znodes.payloads import BrokerInfo, PayloadError
@@ -121,6 +122,7 @@ class BrokerChanges:
         if new or bounced:
             context.ballots.reporting = set(self._registrations(current))
             self._read_machines()
+        end_absences(context, core.zk, new)
         for broker in new:
             core.channels.add_broker(current[broker])
         for broker in bounced:
@@ -222,7 +224,8 @@ class BrokerChanges:
         core.send_update_metadata(brokers=[item for item in context.registered_ids if item not in arrived])
         core.send_update_metadata(context.partitions_with_leaders(), brokers)
         replicas = context.replicas_on(brokers)
-        core.replicas.change(replicas, ReplicaStatus.ONLINE)
+        undeleted = [each for each in replicas if context.replica_state(each) is not ReplicaStatus.DELETION_SUCCESSFUL]
+        core.replicas.change(undeleted, ReplicaStatus.ONLINE)
         core.partitions.trigger_online()
         self._reassignment.resume(lambda _, assignment: not arrived.isdisjoint(assignment.target))
         waiting = {item.partition.topic for item in replicas} & context.topics_to_delete

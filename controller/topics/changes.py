@@ -12,6 +12,7 @@ from odradek.controller.events.manager import ControllerState
 from odradek.controller.events.term import ChangeWatches
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.topics.deletion import TopicDeletion
+from odradek.controller.topics.untold import note_absences
 from odradek.controller.zk.session import SessionExpiredError, ZkError
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import TopicZnode
@@ -156,6 +157,7 @@ class TopicChanges:
         if not partitions:
             return
         replicas = [PartitionReplica(item, broker) for item in partitions for broker in context.replicas(item)]
+        note_absences(context, core.zk, partitions)
         core.partitions.change(partitions, PartitionStatus.NEW)
         core.replicas.change(replicas, ReplicaStatus.NEW)
         core.partitions.change(partitions, PartitionStatus.ONLINE, core.partitions.offline_rule())

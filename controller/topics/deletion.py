@@ -1,7 +1,8 @@
 """Deleting topics: what is queued, what has to wait, and what happens when brokers answer.
 
 A topic waits (is ineligible) while one of its replicas is offline, or the deletion of a replica failed. It is tried
-again when the broker comes back, or when a reassignment has taken the replica off that broker.
+again when the broker comes back, or when a reassignment has taken the replica off that broker. A replica that has
+never had a log is not waited for.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from collections.abc import Callable, Collection, Iterable
 from odradek.controller.events.core import ControllerCore
 from odradek.controller.feature_levels import TIERED_STORAGE
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
+from odradek.controller.topics.untold import untold_among
 from odradek.controller.zk.znodes.paths import DELETED_TOPIC_IDS
 
 logger = logging.getLogger("controller.topic_deletion")
@@ -113,21 +115,20 @@ class TopicDeletion:
 
     def _stop_replicas(self, topics: Collection[str]) -> None:
         context, machine = self._core.context, self._core.replicas
+        replicas = (each for topic in sorted(topics) for each in context.replicas_of_topic(topic))
+        left = [each for each in replicas if context.replica_state(each) is not ReplicaStatus.DELETION_SUCCESSFUL]
+        untold = untold_among(context, self._core.zk, left)
         dead: list[PartitionReplica] = []
         stop: list[PartitionReplica] = []
-        waiting: set[str] = set()
-        for topic in sorted(topics):
-            for replica in context.replicas_of_topic(topic):
-                if not context.is_replica_online(replica.replica, replica.partition):
-                    dead.append(replica)
-                    waiting.add(topic)
-                elif context.replica_state(replica) is not ReplicaStatus.DELETION_SUCCESSFUL:
-                    stop.append(replica)
+        for replica in left:
+            is_deletable = replica in untold or context.is_replica_online(replica.replica, replica.partition)
+            (stop if is_deletable else dead).append(replica)
         self._postpone(dead)
         machine.change(stop, ReplicaStatus.OFFLINE)
         machine.change(stop, ReplicaStatus.DELETION_STARTED)
-        if waiting:
-            self.mark_ineligible(waiting, "offline replicas")
+        self.mark_ineligible({each.partition.topic for each in dead}, "offline replicas")
+        if untold:
+            self.complete_replicas(sorted(untold))
 
     def _postpone(self, replicas: list[PartitionReplica]) -> None:
         """Those of a stopping broker are still online if its stop has yet to come to them."""

@@ -166,14 +166,14 @@ def test_replicas_that_are_being_added_do_not_count(make_site):
     site.wait_write("orders", ErrorCode.NOT_ENOUGH_REPLICAS)
 
 
-def test_a_broker_that_is_down_and_holds_replicas_gets_one(make_site, tmp_path):
+def test_a_broker_that_is_down_and_shares_a_partition_gets_a_replica(make_site, tmp_path):
     site = make_site(3)
     site.bring_back(0, 1, 2)
     site.take_away(2)
     odradek(site.address, "topics create before")
     assert replicas_of(site.zookeeper, "before") == [{0, 1}]
     site.bring_back(2)
-    site.create_topic("held", [[2]])
+    site.create_topic("held", [[0, 2]])
     site.take_away(2)
     odradek(site.address, "topics create orders --partitions 2")
     odradek(site.address, "topics alter orders --partitions 4")

@@ -152,7 +152,7 @@ class SimBroker:
         def run() -> None:
             process.broker = self  # type: ignore[attr-defined]
             self.server = BrokerServer(
-                KafkaConfig(config),
+                KafkaConfig({key: value for key, value in config.items() if value is not None}),
                 SystemClock(),
                 chance=cluster.chance,
                 make_session=cluster.new_session,
