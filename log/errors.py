@@ -95,6 +95,12 @@ class RecordBatchTooLargeError(LogError):
     error_name = "RECORD_LIST_TOO_LARGE"
 
 
+class FillError(LogError):
+    """Copied batches do not continue a log that is being filled, or a producer writes to one."""
+
+    error_name = "POLICY_VIOLATION"
+
+
 class OffsetOutOfRangeError(LogError):
     """An offset lies outside the log, or outside what the caller may ask for."""
 

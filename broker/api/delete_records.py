@@ -8,6 +8,8 @@ Versions: 1 a throttled client waits by itself (KIP-219); 2 flexible.
 
 from __future__ import annotations
 
+from functools import partial
+
 from odradek.broker.replication.health import only_copies
 from odradek.broker.replication.results import DeleteRecordsResult
 from odradek.broker.requests.registry import Call, api
@@ -60,6 +62,15 @@ def _give_up(call: Call[DeleteRecordsRequest], asked: GiveUp) -> None:
         broker.replica_manager.repairs.give_up(asked, respond)
 
 
+def _may_delete(call: Call[DeleteRecordsRequest], topic: str) -> bool:
+    """Whether the caller has `Delete`, or `Alter` on a topic that is being filled, whose start follows its origin's."""
+    broker = call.broker
+    authorize = partial(broker.authorizer.authorize, call.connection, resource=ResourceType.TOPIC, name=topic)
+    marked_id = broker.replica_manager.log_manager.env.filling.get(topic)
+    is_filling = marked_id is not None and broker.metadata_cache.snapshot.topic_names.get(marked_id) == topic
+    return (is_filling and authorize(Operation.ALTER, explicit=False)) or authorize(Operation.DELETE)
+
+
 @api(ApiKey.DELETE_RECORDS, versions=(0, 2), error_form=_error_form)
 def handle(call: Call[DeleteRecordsRequest]) -> None:
     request, broker = call.request, call.broker
@@ -69,7 +80,7 @@ def handle(call: Call[DeleteRecordsRequest]) -> None:
     failed: dict[TopicPartition, DeleteRecordsResult] = {}
     offsets: dict[TopicPartition, int] = {}
     for topic in request.topics:
-        allowed = broker.authorizer.authorize(call.connection, Operation.DELETE, ResourceType.TOPIC, topic.name)
+        allowed = _may_delete(call, topic.name)
         for partition in topic.partitions:
             tp = TopicPartition(topic.name, partition.partition_index)
             if not allowed:

@@ -1,6 +1,7 @@
 """DescribeConfigs (key 32, versions 0-4): configs of topics, groups, client metrics, this broker, its loggers.
 
-A broker resource with an empty name is the cluster-wide dynamic default; another broker's id is refused.
+A broker resource with an empty name is the cluster-wide dynamic default; another broker's id is refused. A request
+without resources can ask for `TopicOrigins`.
 
 Versions: 1 where a value comes from, and its synonyms, in place of whether it is a default (KIP-226); 2 a throttled
 client waits by itself (KIP-219); 3 types and documentation (KIP-569); 4 flexible.
@@ -26,6 +27,7 @@ from odradek.broker.config.dynamic.view import (
 )
 from odradek.broker.requests.checks.access import require
 from odradek.broker.requests.checks.config_resources import failure_of, require_group_configs
+from odradek.broker.requests.checks.origins import describe_origins
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.controller.topic_names import check_topic_name
@@ -39,6 +41,8 @@ from odradek.network.protocol.messages.describe_configs import (
     DescribeConfigsResult,
     DescribeConfigsSynonym,
 )
+from odradek.network.protocol.origin_tags import TopicOrigins
+from odradek.network.protocol.replica_tags import carried, tags_of
 
 _KNOWN_TYPES = (TOPIC_RESOURCE, BROKER_RESOURCE, LOGGER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE)
 
@@ -59,6 +63,8 @@ def _answer(resource: DescribeConfigsResource, code: ErrorCode, message: str | N
 
 @api(ApiKey.DESCRIBE_CONFIGS, versions=(0, 4), error_form=_error_form)
 def handle(call: Call[DescribeConfigsRequest]) -> DescribeConfigsResponse:
+    if not call.request.resources and (asked := carried(call.request, TopicOrigins)) is not None:
+        return DescribeConfigsResponse(unknown_tags=tags_of(describe_origins(call, asked)))
     types = {resource.resource_type for resource in call.request.resources}
     if not types.issubset(_KNOWN_TYPES):
         raise ApiError(ErrorCode.INVALID_REQUEST)

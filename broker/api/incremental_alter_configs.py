@@ -1,6 +1,6 @@
 """IncrementalAlterConfigs (key 44, versions 0-1): set, delete, append to and subtract from overrides of a resource.
 
-Logger resources are applied at once and not stored.
+Logger resources are applied at once and not stored. A request without resources can change `TopicOrigins`.
 
 Versions: 1 flexible.
 """
@@ -20,6 +20,7 @@ from odradek.broker.admin.configs import (
 from odradek.broker.config.dynamic import loggers
 from odradek.broker.requests.checks.cluster_action import require_cluster
 from odradek.broker.requests.checks.config_resources import alter_each, altered, authorize_alter_configs
+from odradek.broker.requests.checks.origins import alter_origins
 from odradek.broker.requests.holds.changes import once_configured
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation as AclOperation
@@ -31,6 +32,8 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
+from odradek.network.protocol.origin_tags import TopicOrigins
+from odradek.network.protocol.replica_tags import carried, tags_of
 
 
 def _error_form(
@@ -43,6 +46,8 @@ def _error_form(
 
 @api(ApiKey.INCREMENTAL_ALTER_CONFIGS, versions=(0, 1), error_form=_error_form)
 def handle(call: Call[IncrementalAlterConfigsRequest]) -> IncrementalAlterConfigsResponse | None:
+    if not call.request.resources and (wanted := carried(call.request, TopicOrigins)) is not None:
+        return IncrementalAlterConfigsResponse(unknown_tags=tags_of(alter_origins(call, wanted)))
     answers = alter_each(call.request.resources, partial(_alter, call), AlterConfigsResourceResponse)
     return once_configured(call, IncrementalAlterConfigsResponse(responses=answers), answers, replaces_all=False)
 

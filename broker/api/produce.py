@@ -5,6 +5,7 @@ acks -1 when the in-sync replicas have the records, or at the timeout. A partiti
 A batch that would overtake its idempotent producer's refused first batch closes the connection.
 From version 3 a partition carries exactly one batch of format 2; older versions may carry older formats.
 From version 10 NOT_LEADER_OR_FOLLOWER comes with the leader that this broker knows of.
+With `FILL_ACKS`, the batches are copies for a topic that is being filled, and name their own offsets.
 
 `handle` takes the steps of `broker/requests/produce/` for a group of requests, whose batches for one partition share a
 write. Every request keeps its own offsets, errors, acks and timeout.

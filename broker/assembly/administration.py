@@ -10,6 +10,7 @@ from typing import Any
 
 from odradek.broker.admin.auto_topic_creation import AutoTopicCreation
 from odradek.broker.admin.configs import ConfigAdmin
+from odradek.broker.admin.origins import OriginAdmin
 from odradek.broker.admin.topics import CreationRetries, TopicAdmin, validator
 from odradek.broker.assembly.purgatories import start_purgatory
 from odradek.broker.assembly.reconfiguration import Parts, Reconfiguration
@@ -57,7 +58,8 @@ def start_administration(
     view = ConfigView(config, context.has_kafka4)
     source = make_producer_id_source(config, channel, zk, scheduler, lambda: context.broker_epoch)
     producer_ids = ProducerIdManager(source, scheduler, context.clock)
-    return Administration(topics, creation, configs, view, ShareGroupSettings(config), producer_ids)
+    origins = OriginAdmin(zk, context.replica_manager.log_manager.env.filling)
+    return Administration(topics, creation, configs, view, origins, ShareGroupSettings(config), producer_ids)
 
 
 def follow_configs(
@@ -110,6 +112,7 @@ def _listen_for_configs(
         },
         context.clock,
         workers=context.workers,
+        on_topics=context.origin_admin.read,
     )
     listener.start()
     context.holds.config_listeners.append(listener)

@@ -18,7 +18,7 @@ from odradek.broker.replication.results import AppendResult, Target, Write
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.replication.waiting.delayed_produce import DelayedProduce, Done, Terms, Waiter
 from odradek.controller.topic_names import INTERNAL_TOPICS
-from odradek.log.errors import DecompressionError, LogError, UnknownCompressionError
+from odradek.log.errors import DecompressionError, FillError, LogError, UnknownCompressionError
 from odradek.log.partition.leader_appends import LogAppendInfo, Run
 from odradek.log.records.append_types import AppendOrigin, drop_frames, refused, sent_bytes
 from odradek.log.records.budget import Budget
@@ -259,7 +259,7 @@ def _as_result(outcome: LogAppendInfo | Exception, log_start_offset: int) -> App
     if not isinstance(outcome, Exception):
         return AppendResult(_NONE, outcome.first_offset, outcome.log_append_time, outcome.log_start_offset)
     code, message = error_of(outcome)
-    if isinstance(outcome, DiskFullError):
+    if isinstance(outcome, DiskFullError | FillError):
         return AppendResult(code, error_message=message)
     record_errors: Sequence[Any] = getattr(outcome, "record_errors", ())
     if not record_errors:  # another message goes to the producer only if it says what is wrong with its records

@@ -25,6 +25,7 @@ from odradek.controller.elections.quorum import machines_of, spanned, spare
 from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.deletion.cuts import keep_gap, start_after_remote
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
+from odradek.log.partition.filling import fill
 from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.leader_appends import LogAppendInfo, Run, is_flush_due, write_run
 from odradek.log.partition.leader_epoch import EpochEntry
@@ -337,7 +338,8 @@ class Partition(LeaderSyncs):
             if self.log is not log or not self.replica.takes_writes:
                 log = self._led_log()
             has_enough = not self.remote_replicas or self.suffice(log, self.isr_state.isr)
-            write_run(log, run, run.batches if has_enough else self._below_min_isr(run, log), self.replica.leader_epoch)
+            batches, epoch = run.batches if has_enough else self._below_min_isr(run, log), self.replica.leader_epoch
+            write_run(log, run, fill(log, run, batches, epoch) if log.env.filling else batches, epoch)
             if run.aside and all(map(run.has_failed, run.batches)):
                 return False
             if is_flush_due(log):

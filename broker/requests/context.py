@@ -27,6 +27,7 @@ from odradek.timer.worker import Workers
 if TYPE_CHECKING:
     from odradek.broker.admin.auto_topic_creation import AutoTopicCreation
     from odradek.broker.admin.configs import ConfigAdmin
+    from odradek.broker.admin.origins import OriginAdmin
     from odradek.broker.admin.topics import TopicAdmin
     from odradek.broker.cluster.loopback_hint import LoopbackHint
     from odradek.broker.cluster.metadata_cache import MetadataCache
@@ -79,6 +80,7 @@ class Administration:
     auto_topic_creation: AutoTopicCreation
     config_admin: ConfigAdmin
     config_view: ConfigView
+    origin_admin: OriginAdmin
     share_settings: ShareGroupSettings
     producer_ids: ProducerIdManager
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 LOCK_ORDER = (
     "BrokerServer._stop_lock",
     "ConfigListener._applying",
+    "OriginAdmin._applying",
     # Changes of roles, and replication.
     "Partitions.state_change_lock",
     "FetcherManager._lock",

@@ -17,6 +17,7 @@ from odradek.log.records.old_formats import LegacyBatch, encode_message, encode_
 from odradek.log.records.record import BatchBuilder, batch_attributes, record_bytes
 from odradek.log.records.scan.bulk import IN_TRANSACTION, NO_VALUE, Scan
 from odradek.log.records.scan.stored import copy_records
+from odradek.log.records.stored_checks import is_gap
 
 
 class LastRecord(NamedTuple):
@@ -97,6 +98,8 @@ class RetentionRules:
 
     def _clean_batch(self, batch: RecordBatch, found: Scan, start: int, flags: bytearray) -> bytes | memoryview | None:
         """`flags` is 0 for the superseded ones of its records, which begin at index `start` of the scan."""
+        if is_gap(batch):  # only the last one leads readers on, and no two may come to lie side by side
+            return batch.view if batch.last_offset >= self.offsets.latest_offset else None
         outlived = False
         if batch.is_control:
             outlived = self.transactions.on_control_batch(batch)

@@ -7,6 +7,7 @@ write, and then what follows from the new log end offset.
 from __future__ import annotations
 
 import logging
+from collections.abc import Sequence
 from typing import Final
 
 from odradek.log.errors import (
@@ -68,7 +69,7 @@ def append_unflushed(log: PartitionLog, records: Buffer) -> LogAppendInfo:
             -1 if last_epoch is None else last_epoch, size,
         )  # fmt: skip
         try:
-            _write(log, info, view if size == len(view) else view[:size], produced, epochs[0][0] is None)
+            write_numbered(log, info, view if size == len(view) else view[:size], produced, epochs[0][0] is None)
         except NoDescriptorError:
             log.leader_epoch_cache.truncate_from_end(log.log_end_offset)
             raise
@@ -85,7 +86,10 @@ def _forget_epochs(log: PartitionLog) -> None:
         log.active_segment.close_window()
 
 
-def _write(log: PartitionLog, info: LogAppendInfo, data: memoryview, produced: list[Produced], is_old: bool) -> None:
+def write_numbered(
+    log: PartitionLog, info: LogAppendInfo, data: memoryview, produced: Sequence[Produced] = (), is_old: bool = False
+) -> None:
+    """Write checked batches that have their offsets and leader epochs, under the log's lock. Raises `LogError`."""
     local, size, last = log.local, info.valid_bytes, info.last_offset
     if size > local.config.segment_bytes:  # written under a higher limit: they get a segment of their own
         size = local.config.segment_bytes
@@ -117,7 +121,7 @@ def _base_for_roll(log: PartitionLog, info: LogAppendInfo, is_old: bool) -> int:
 
 
 def _check_producers(
-    log: PartitionLog, data: memoryview, produced: list[Produced], continued: _Continued
+    log: PartitionLog, data: memoryview, produced: Sequence[Produced], continued: _Continued
 ) -> tuple[dict[int, ProducerAppendInfo], list[CompletedTxn]]:
     """Collect what the batches change, without changing it.
 

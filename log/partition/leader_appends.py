@@ -16,7 +16,7 @@ from itertools import chain
 from types import MappingProxyType
 from typing import Any, Final
 
-from odradek.log.errors import InvalidTxnStateError, RecordBatchTooLargeError
+from odradek.log.errors import FillError, InvalidTxnStateError, RecordBatchTooLargeError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.shared_write import SharedWrite
 from odradek.log.producers.earlier_batches import recall_earlier_batches
@@ -31,6 +31,7 @@ from odradek.log.records.append_types import AppendOrigin, Conversion, conversio
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.checked import CheckedBatch
 from odradek.log.records.traits import NEEDS_APPEND_TIME, NEEDS_CREATE_TIME, REFUSED
+from odradek.log.records.validation.copied import CopiedBatches
 
 _STAMPED: Final = NEEDS_APPEND_TIME | NEEDS_CREATE_TIME
 
@@ -176,6 +177,8 @@ class _Write(SharedWrite):
         if isinstance(batch.detail, Exception):
             _make_writable(log)
             raise batch.detail
+        if isinstance(batch.detail, CopiedBatches):
+            raise FillError(f"The topic {log.topic_partition.topic} is not being filled, so it takes no copied batches")
         info = self.run.aside[sender] = _details(batch, self.offset, log.log_start_offset, self.leader_epoch)
         if not batch.traits & _STAMPED:
             return batch

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from odradek.log.errors import CorruptRecordError
-from odradek.log.records.batch import Buffer, RecordBatch
+from odradek.log.records.batch import MAX_INT32, NO_TIMESTAMP, Buffer, RecordBatch, header_for
 from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT
 from odradek.log.records.old_formats import LegacyBatch, iter_entries
 
 _Batch = RecordBatch | LegacyBatch
+_OF_GAPS = 0
+"""The base timestamp of a gap batch. Other empty batches have none."""
 
 
 def verified(batches: Iterable[_Batch], offsets: range) -> Iterator[_Batch]:
@@ -46,9 +48,20 @@ def is_complete(data: Buffer, start: int) -> bool:
     return True
 
 
+def gap_batch(first: int, end: int, max_timestamp: int = NO_TIMESTAMP) -> bytes:
+    """Return the empty batch that stands in a copy for offsets without committed records, or for the last 2^31."""
+    base_offset = max(first, end - 1 - MAX_INT32)
+    return header_for(b"", 0, 0, end - 1 - base_offset, _OF_GAPS, max_timestamp, base_offset=base_offset)
+
+
+def is_gap(batch: RecordBatch) -> bool:
+    """Whether `gap_batch` has made it."""
+    return not (batch.record_count or batch.has_producer_id) and batch.base_timestamp == _OF_GAPS
+
+
 def is_given_up(batch: RecordBatch) -> bool:
     """Whether it ends a run of offsets that an operator has given up. The cleaner's empty batches have a producer."""
-    return not (batch.record_count or batch.has_producer_id)
+    return not (batch.record_count or batch.has_producer_id) and batch.base_timestamp != _OF_GAPS
 
 
 def shows_compaction(batch: _Batch, start: int) -> bool:
@@ -56,12 +69,12 @@ def shows_compaction(batch: _Batch, start: int) -> bool:
     if isinstance(batch, RecordBatch):
         if is_given_up(batch):
             return False
-        if batch.delete_horizon_ms is not None or batch.record_count <= batch.last_offset_delta:
+        if batch.delete_horizon_ms is not None or (batch.record_count <= batch.last_offset_delta and not is_gap(batch)):
             return True
     return _lacks_records(batch, start)
 
 
 def _lacks_records(batch: _Batch, start: int) -> bool:
     if isinstance(batch, RecordBatch):
-        return batch.last_offset + 1 - start > batch.record_count
+        return batch.base_offset > start if is_gap(batch) else batch.last_offset + 1 - start > batch.record_count
     return batch.last_offset + 1 - start > sum(1 for _ in batch.iter_records(STORED_DECOMPRESSION_LIMIT))

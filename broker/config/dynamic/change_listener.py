@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from odradek.broker.config.dynamic.stored_passwords import StoredPasswords
@@ -44,8 +44,11 @@ class ConfigListener:
         clock: Clock,
         changes: str = paths.CONFIG_CHANGES,
         workers: Workers | None = None,
+        on_topics: Callable[[Sequence[str]], object] = lambda topics: None,
     ) -> None:
+        """`on_topics` gets the topics whose configs have been applied, to read what else their notifications mean."""
         self._zk = zk
+        self._on_topics = on_topics
         self._handlers = handlers
         self._listener = ChangeListener(
             zk, changes, paths.CONFIG_CHANGE_PREFIX, self._on_change, clock, workers, self._reload
@@ -75,6 +78,7 @@ class ConfigListener:
                         self._handlers[paths.TOPIC_CONFIG](topic, decode_config(item[0]))
                 except Exception:
                     logger.exception("Could not apply the configs of topic %s", topic)
+            self._on_topics(topics)
 
     def _entities(self) -> Iterator[str]:
         """All but topics."""
@@ -117,7 +121,9 @@ class ConfigListener:
         with self._applying:  # else what was read first could be applied last
             overrides = self._zk.config(entity_path)
             handler(name, overrides)
-            if entity_type != paths.TOPIC_CONFIG:
+            if entity_type == paths.TOPIC_CONFIG:
+                self._on_topics([name])
+            else:
                 (self._set.add if overrides else self._set.discard)(entity_path)
 
 

@@ -22,6 +22,7 @@ from odradek.broker.replication.results import (
     LogReadResult,
 )
 from odradek.log.errors import OffsetMovedError, StorageError
+from odradek.log.partition.filling import is_filling
 from odradek.log.partition.local.fetch_data import FetchDataInfo, FetchIsolation
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata, TimestampAndOffset
 from odradek.log.partition.local.read_checks import MUST_WAIT
@@ -316,11 +317,12 @@ def legacy_offsets(
 def delete_records(partition: Partition, requested_offset: int) -> tuple[int, int]:
     """Raise the leader's log start. Returns (offset asked for, low watermark). -1 asks for the high watermark.
 
-    Raises POLICY_VIOLATION without the delete policy, OFFSET_OUT_OF_RANGE beyond the high watermark.
+    Raises OFFSET_OUT_OF_RANGE beyond the high watermark, and POLICY_VIOLATION without the delete policy, unless the
+    topic is being filled.
     """
     with partition.lock:
         log = partition.local_log(NO_EPOCH, require_leader=True)
-        if not log.config.delete:
+        if not (log.config.delete or is_filling(log)):
             raise ApiError(
                 ErrorCode.POLICY_VIOLATION,
                 f"Records of partition {partition.topic_partition} can not be deleted due to the configured policy",

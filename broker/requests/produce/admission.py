@@ -11,22 +11,25 @@ from odradek.broker.replication.leader_appender import refusal_of
 from odradek.broker.replication.results import AppendResult, Write
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import Budget
-from odradek.broker.requests.kept.routes import Route
+from odradek.broker.requests.kept.routes import Route, Routes
 from odradek.broker.requests.produce.overtaking import OVERTAKING, overtakes
 from odradek.broker.requests.produce.scans import Scans
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.config import LogConfig
+from odradek.log.errors import InvalidRecordError, LogError
 from odradek.log.records import budget as checks
 from odradek.log.records.append_types import AppendOrigin, conversion_of, refused, sent_bytes
-from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, LOG_OVERHEAD
+from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, LOG_OVERHEAD, Buffer
 from odradek.log.records.budget import TooCostlyError
 from odradek.log.records.checked import CheckedBatch
 from odradek.log.records.scan.produced import scan
 from odradek.log.records.traits import EVERYTHING, FIRST_CODEC, MISFRAMED, REBUILT, REFUSED, TRANSACTIONAL
 from odradek.log.records.validation.batch_checks import HEADER_FAULTS, apply_rules, check_batch
+from odradek.log.records.validation.copied import check_copied
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 from odradek.network.protocol.messages.produce import ProduceRequest
+from odradek.network.protocol.origin_tags import FILL_ACKS, FILL_PREFIX
 from odradek.network.server.requests.request import Request
 
 _CLIENT: Final = AppendOrigin.CLIENT
@@ -119,6 +122,8 @@ def admit(broker: BrokerContext, scans: Scans, budget: Budget, request: Request)
         if len((row := _DECODE[version](frame, request.body_offset, budget.produce_entries))[3]) > 1:
             row = _with_each_topic_once(row)
     produce = Produce(request, row)
+    if row[1] == FILL_ACKS:
+        return _admit_copy(broker, scans.routes, budget, produce)
     routes = scans.routes
     for sent_name, topic_id, partitions in row[3]:
         key = topic_id if version >= _TOPIC_IDS_VERSION else sent_name
@@ -140,6 +145,35 @@ def admit(broker: BrokerContext, scans: Scans, budget: Budget, request: Request)
     if request.connection.refused_batches:
         _refuse_overtakers(produce)
     return produce
+
+
+def _admit_copy(broker: BrokerContext, routes: Routes, budget: Budget, produce: Produce) -> Produce:
+    """Check a request that fills topics with copied batches. Only the pool does, since there may be very many."""
+    if not budget.may_block:
+        raise TooCostlyError
+    produce.acks, has_ids = -1, produce.request.header.api_version >= _TOPIC_IDS_VERSION
+    for name, topic_id, partitions in produce.row[3]:
+        key = topic_id if has_ids else name
+        sent = {routes.find(key, index): records for index, records in dict(partitions).items()}
+        produce.topics.append((name, topic_id, list(sent)))
+        topic = routes.name_of(key)
+        is_allowed = topic is None or may_write(broker, produce.request, _TOPIC, topic, Operation.ALTER)
+        for route, records in sent.items():
+            if refusal := route.error if is_allowed else _DENIED:
+                produce.fail(route, AppendResult(refusal))
+            else:
+                _check_copied(produce, route, records or b"")
+    return produce
+
+
+def _check_copied(produce: Produce, route: Route, records: Buffer) -> None:
+    try:
+        if len(records) < FILL_PREFIX.size:
+            raise InvalidRecordError("the copied batches do not name the offset that they continue")
+        (follows,) = FILL_PREFIX.unpack_from(records)
+        produce.batches[route] = check_copied(memoryview(records)[FILL_PREFIX.size :], follows)
+    except LogError as error:
+        produce.fail(route, AppendResult(error_of(error)[0], error_message=str(error)))
 
 
 def _judge(
@@ -185,9 +219,11 @@ def _refuse_overtakers(produce: Produce) -> None:
             produce.costly.pop(route, None)
 
 
-def may_write(broker: BrokerContext, request: Request, resource: ResourceType, name: str) -> bool:
+def may_write(
+    broker: BrokerContext, request: Request, resource: ResourceType, name: str, operation: Operation = Operation.WRITE
+) -> bool:
     request.connection.api_key = request.header.api_key
-    return broker.authorizer.authorize(request.connection, Operation.WRITE, resource, name)
+    return broker.authorizer.authorize(request.connection, operation, resource, name)
 
 
 def _fails_before_the_log(

@@ -44,7 +44,7 @@ def without_conflict(attempt: Callable[[], _T]) -> _T:
     return attempt()
 
 
-def _notification(entity_path: str) -> tuple[str, bytes]:
+def config_notification(entity_path: str) -> tuple[str, bytes]:
     """The prefix and the data of the sequential znode that tells all brokers to read an entity's config again."""
     changes = paths.config_changes(entity_path.partition("/")[0])
     return f"{changes}/{paths.CONFIG_CHANGE_PREFIX}", encode_config_change(entity_path)
@@ -100,7 +100,7 @@ class ConfigZnodes(ControllerZnodes):
         """
         entity_type, _, name = entity_path.partition("/")
         also: list[WriteOp] = [Check(paths.topic(name), ANY_VERSION)] if entity_type == paths.TOPIC_CONFIG else []
-        also.append(Create(*_notification(entity_path), sequential=True))
+        also.append(Create(*config_notification(entity_path), sequential=True))
         data = encode_config(config) if config or entity_type not in _REMOVABLE else None
         self._write(paths.config_entity(entity_path), data, version, also, needs_controller)
         if data is None and entity_path.count("/") == 3:

@@ -108,6 +108,8 @@ class LogEnvironment:
         self.removable_below: Callable[[TopicPartition], int] = lambda _: MAX_INT64
         """Asked before a cleaning: the other replicas still need the tombstones and markers from this offset on. It
         may wait too."""
+        self.filling: dict[str, bytes] = {}
+        """The id of each topic that is being filled with a copy. Lock-free: single look-ups and changes."""
 
     def schedule_in(self, log_dir: str, name: str, work: Callable[[], None], delay_ms: int = 0) -> None:
         """Have background work done in a log directory. A slow one does not use up the scheduler's threads."""
