@@ -68,7 +68,8 @@ def fill(log: PartitionLog, run: Run, batches: dict[Any, CheckedBatch], leader_e
 
 def _write_copied(log: PartitionLog, data: memoryview, copied: CopiedBatches, leader_epoch: int) -> int:
     """Write the batches that the log lacks, and return the offset after the last. Raises `LogError`."""
-    batches, log_end, end = copied.batches, log.log_end_offset, _END(copied.batches[-1])
+    batches, log_end = copied.batches, log.log_end_offset
+    end: int = _END(batches[-1])
     if log_end >= end:
         return end
     if log_end != copied.follows:

@@ -8,7 +8,6 @@ from odradek.copying.copier.sides import BatchMark, Committed
 from odradek.log.errors import CorruptRecordError
 from odradek.log.records.batch import (
     LOG_APPEND_TIME,
-    MAX_INT32,
     NO_LEADER_EPOCH,
     NO_TIMESTAMP,
     TRANSACTIONAL_MASK,
@@ -19,6 +18,7 @@ from odradek.log.records.batch import (
 from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import BatchBuilder, iter_records
+from odradek.log.records.stored_checks import gap_batch
 from odradek.log.records.visibility import with_visibility
 from odradek.log.topic_partition import TopicPartition
 
@@ -63,12 +63,6 @@ def committed(
             break
     last = mark_of(RecordBatch(data, last_at)) if data else None
     return Committed(partition, position, data, base_offset, last, is_cleaned), epoch
-
-
-def gap_batch(first: int, end: int) -> bytes:
-    """The empty batch that stands for these offsets, or for the last 2^31 of them."""
-    base_offset = max(first, end - 1 - MAX_INT32)
-    return header_for(b"", 0, 0, end - 1 - base_offset, NO_TIMESTAMP, NO_TIMESTAMP, base_offset=base_offset)
 
 
 def mark_of(batch: RecordBatch) -> BatchMark:

@@ -10,9 +10,9 @@ from contextlib import closing as closed
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from odradek.copying.copier.rewriting import gap_batch
 from odradek.copying.copier.sides import BatchMark, Committed, Piece, Source, SourceTopic, Tail, Target, TopicFailure
 from odradek.log.cleaner.threads import Throttler
+from odradek.log.records.stored_checks import gap_batch
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.clock import Clock
 
