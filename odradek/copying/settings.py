@@ -13,8 +13,9 @@ from odradek.network.protocol.messages.create_topics import CreatableTopic, Crea
 
 POLICY, RETENTION_MS, RETENTION_BYTES = "cleanup.policy", "retention.ms", "retention.bytes"
 SIZE_LIMIT, TIMESTAMP_TYPE = "max.message.bytes", "message.timestamp.type"
+TOMBSTONE_MS = "delete.retention.ms"
 UNLIMITED = "-1"
-LIMITS = (RETENTION_MS, RETENTION_BYTES, SIZE_LIMIT, "delete.retention.ms", "min.compaction.lag.ms")
+LIMITS = (RETENTION_MS, RETENTION_BYTES, SIZE_LIMIT, TOMBSTONE_MS, "min.compaction.lag.ms")
 """The higher one of these is, the more a topic holds."""
 _OF_THE_CONTENT = {POLICY, TIMESTAMP_TYPE, *LIMITS}
 _OF_THE_CLUSTER = ("leader.replication.throttled.", "follower.replication.throttled.", "remote.", "local.retention.")

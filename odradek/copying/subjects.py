@@ -5,7 +5,7 @@ It includes the highest id, because an id that the target gave to another schema
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import asdict, dataclass, field, replace
 
 from odradek.schemas.errors import RegistryError
@@ -39,13 +39,18 @@ class Subjects:
 
     def of_topics(self, topics: Collection[str], ids: Collection[int] = ()) -> Subjects:
         """Return the subjects that are named after these topics or have one of these ids, and those they refer to."""
-        names = {each.subject for each in self.versions if each.id in ids or is_subject_of(each.subject, topics)}
+        return self.with_subjects(
+            {it.subject for it in self.versions if it.id in ids or is_subject_of(it.subject, topics)}
+        )
+
+    def with_subjects(self, names: set[str]) -> Subjects:
+        """Return these subjects, and those that they refer to."""
         while True:
             versions = [each for each in self.versions if each.subject in names]
             referred = {subject for each in versions for subject, _ in references_of(each)}
             if referred <= names:
                 break
-            names |= referred
+            names = names | referred
         configs = {scope: each for scope, each in self.configs.items() if scope in names}
         return Subjects(versions, [each for each in self.deleted if each[0] in names], configs, self.highest_ids)
 
@@ -55,8 +60,14 @@ def is_subject_of(subject: str, topics: Collection[str]) -> bool:
     return subject.removeprefix(context_of(subject)).rpartition("-")[0] in topics
 
 
-def read_subjects(registry: RegistryAdmin, names: Iterable[str] | None = None) -> Subjects:
-    """Read these subjects and those that they refer to, or else the whole registry. Raises RegistryError."""
+def read_subjects(
+    registry: RegistryAdmin, names: Iterable[str] | None = None, known: Subjects | None = None
+) -> Subjects:
+    """Read these subjects and those that they refer to, or else the whole registry. Raises RegistryError.
+
+    A version that is `known` from a recent call is not read again.
+    """
+    held = {each[:2]: each for each in (known or Subjects()).versions}
     pending = sorted(registry.subjects(deleted=True) if names is None else names)
     found, seen = Subjects(), set()
     while pending:
@@ -65,7 +76,7 @@ def read_subjects(registry: RegistryAdmin, names: Iterable[str] | None = None) -
         seen.add(subject)
         numbers = registry.versions(subject, deleted=True)
         live = registry.versions(subject)  # afterwards, so that a new version is not taken for a deleted one
-        versions = [registry.version(subject, number, deleted=True) for number in numbers]
+        versions = [held.get((subject, at)) or registry.version(subject, at, deleted=True) for at in numbers]
         found.versions.extend(versions)
         found.deleted.extend((subject, number) for number in numbers if number not in live)
         pending += [name for each in versions for name, _ in references_of(each)]
@@ -78,11 +89,14 @@ def read_subjects(registry: RegistryAdmin, names: Iterable[str] | None = None) -
     return replace(found, deleted=sorted(found.deleted), highest_ids=highest_ids(registry, found.versions))
 
 
-def import_subjects(registry: RegistryAdmin, subjects: Subjects) -> int:
+def import_subjects(
+    registry: RegistryAdmin, subjects: Subjects, prepare: Callable[[list[str]], None] | None = None
+) -> int:
     """Give each id its meaning, and return how many versions were missing. Raises RegistryError.
 
     Nothing is changed if the registry has another schema under one of the ids or versions. A subject that the registry
-    has keeps its config, and so does a registry that has any subject.
+    has keeps its config, and so does a registry that has any subject. `prepare` is given the subjects that are about
+    to be created.
     """
     release_placeholders(registry, subjects.highest_ids)
     report = Report()
@@ -90,17 +104,19 @@ def import_subjects(registry: RegistryAdmin, subjects: Subjects) -> int:
     if not report.uncompared:
         reserve_ids(registry, subjects.highest_ids, plan.imports)
         # Before the versions, because a repeated import leaves the configs of existing subjects alone.
-        _configure_new(registry, subjects.configs, report)
+        existing = set(registry.subjects(deleted=True))
+        if prepare is not None:
+            prepare(sorted({each.subject for each in plan.imports} - existing))
+        _configure_new(registry, subjects.configs, existing, report)
         carry_out(plan, registry, report, lambda _: None)
     if problems := report.uncompared + report.failed:
         raise RegistryError("; ".join(problems))
     return len(plan.imports)
 
 
-def _configure_new(registry: RegistryAdmin, configs: dict[str, Json], report: Report) -> None:
-    existing = set(registry.subjects(deleted=True)) if configs else set()
+def _configure_new(registry: RegistryAdmin, configs: dict[str, Json], existing: set[str], report: Report) -> None:
     for scope, config in sorted(configs.items()):
         is_shared = scope == context_of(scope)
-        if not (existing if is_shared else scope in existing or registry.config(scope)):
+        if not (existing if is_shared else scope in existing):
             with report.step(f"set the config of {scope or 'the registry'}", registry):
-                registry.set_config(scope, config)
+                registry.set_config(scope, config if is_shared else config | registry.config(scope))

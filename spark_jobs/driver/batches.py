@@ -25,7 +25,7 @@ from odradek.timer.plurals import counted
 Write = Callable[[Any, int], Mapping[str, int]]
 """Writes a micro-batch unless it was written before, and returns counts. Spark Connect pickles it."""
 
-DEFAULTS = {"startingOffsets": "earliest", "includeHeaders": "true"}
+DEFAULTS = {"startingOffsets": "earliest", "includeHeaders": "true", "odradek.fail.on.deleted.topics": "false"}
 # Longer than the brokers' default transaction.max.timeout.ms.
 OPEN_TRANSACTION_WAIT_MS = 16 * 60_000
 _POLL_MS = 500

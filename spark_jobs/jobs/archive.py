@@ -240,7 +240,7 @@ def run(
     )
     if not archive.is_empty():
         complete_schemas(archive.files, rows, registry)
-    keep_up = Keeper(archive.files, options, registry)
+    keep_up = Keeper(archive.files, with_defaults(source_options), lambda: _whole(archive.read()), registry)
     keep_up()
     write = functools.partial(_write_batch, archive.files.uri, is_delta, registry)
     totals = run_batches(spark, Checkpoint(archive.files, CHECKPOINT), source_options, every, write, keep_up)

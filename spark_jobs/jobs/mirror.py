@@ -22,7 +22,7 @@ from odradek.network.protocol.errors import ApiError
 from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.connector.offsets.position import Position
-from odradek.spark_jobs.driver.batches import await_open_transactions, reported_errors
+from odradek.spark_jobs.driver.batches import await_open_transactions, reported_errors, with_defaults
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import (
     SPLITTING,
@@ -81,8 +81,7 @@ class Mirror:
                 raise click.ClickException(
                     "the source and the target are the same cluster; use --prefix to name the copies differently"
                 )
-        options = {**unsplit(self._source), "includeHeaders": "true"}
-        options.setdefault("startingOffsets", "earliest")
+        options = with_defaults({**unsplit(self._source), "includeHeaders": "true"})
         read = ReadOptions.parse(options, streaming=True)
         if not self._checkpoint.rests_at(self.table.position):
             self._recover(read)

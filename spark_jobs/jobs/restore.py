@@ -26,10 +26,9 @@ from odradek.spark_jobs.jobs.archive import format_option, open_archive, with_se
 from odradek.spark_jobs.jobs.backup import target as steps
 from odradek.spark_jobs.jobs.backup.archive_origins import MIXED
 from odradek.spark_jobs.jobs.backup.catalog import Catalog, read_catalog
-from odradek.spark_jobs.jobs.backup.levels import read_levels
 from odradek.spark_jobs.jobs.backup.progress import CHECKPOINT, STATE
 from odradek.spark_jobs.jobs.backup.restored_topics import TargetTopics
-from odradek.spark_jobs.jobs.backup.schemas import Schemas
+from odradek.spark_jobs.jobs.backup.tombstones import missed_tombstones, read_checks
 from odradek.spark_jobs.jobs.registry_options import registry_options
 from odradek.spark_jobs.jobs.sizing import fit_shuffle, local_bytes, open_fitted
 from odradek.spark_jobs.options.connection import connection_options, open_cluster
@@ -61,7 +60,7 @@ def run(
     """Write archived records that match to their topics, or all to ``target``.
 
     Returns the number of records, with ``verify`` a row for each place where what was written is not what was
-    archived, and the settings and positions that could not be restored.
+    archived, and the settings, positions and schemas that could not be restored.
     """
     if target is None:
         target = next((value for name, value in sink_options.items() if name.lower() == "topic"), None)
@@ -86,38 +85,45 @@ def run(
         say(nothing)
         return {"records": 0}
     wanted, server = _by_target(by_source, target), connection_options(sink_options)
-    schemas = Schemas.read(archive.files) if with_schemas and not records_only else None
+    for each in missed_tombstones(read_checks(archive.files), sources):
+        say(f"warning: the archive lacks {each}")
+    names = {name: target or name for name in sorted(sources & catalog.keys())}
+    # The settings and positions of one topic do not fit the merged records of several.
+    unmerged = names if target is None or len(sources) == 1 else {}
     with open_cluster(server) as client:
         plan = TargetTopics(client, sink_options, {name: partitions[name] for name in sources}, extents, target)
         plan.check(wanted)
         if verify and target is None and where is None:
             _check_absent(frame, server, sorted(extents.keys() & catalog.keys()))
-        if schemas is not None:
+        refused = []
+        if with_schemas and not records_only:
             homes = {name for name, each in catalog.items() if each.cluster_id == plan.cluster_id}
-            steps.bring_schemas(schemas, read_levels(archive.files), sources, registry, homes)
-        created = plan.create()
-        if not wanted and not created:
+            refused += steps.bring_schemas(archive.files, sources, registry, homes)
+        created = plan.create([new for name, new in unmerged.items() if catalog[name].settings is not None])
+        own = created | plan.unfinished()
+        if not wanted and not own:
             say(nothing)
-            return {"records": 0}
-        names = {name: target or name for name in sorted(sources & catalog.keys())}
-        existing = sorted(set(names.values()) - created)
-        filled = _filled(server, existing)
-        for name in existing:
-            if name in filled:
-                say(f"warning: topic {name} has had records, so it gets neither the archived settings nor the groups")
-            else:
-                say(f"topic {name} exists, and keeps its own settings")
+            return {"records": 0} | ({"not_restored": refused} if refused else {})
+        filled = _filled(server, sorted(set(names.values()) - created))
+        _say_what_stays(set(names.values()), own, filled)
         result = _write(frame, sink_options, wanted, target, keep_partitions, verify) if wanted else {"records": 0}
-        names = {name: new for name, new in names.items() if new not in filled}
-        # The settings and positions of one topic do not fit the merged records of several.
-        if names and not result.get("mismatches") and (target is None or len(sources) == 1):
-            refused = []
-            for name, new in names.items():
-                if new in created:
+        if not result.get("mismatches"):
+            for name, new in unmerged.items():
+                if new in own:
                     refused += steps.bring_settings(client, new, catalog[name], extents.get(name))
-            refused += _move_groups(client, server, frame, catalog, names, wanted if keep_partitions else None)
-            result |= {"not_restored": refused} if refused else {}
-    return result
+            if fresh := {name: new for name, new in unmerged.items() if new not in filled}:
+                refused += _move_groups(client, server, frame, catalog, fresh, wanted if keep_partitions else None)
+    return result | ({"not_restored": refused} if refused else {})
+
+
+def _say_what_stays(topics: set[str], own: Collection[str], filled: Collection[str]) -> None:
+    """Name the topics that do not get their settings or groups. Those that a restore has created are its ``own``."""
+    for name in sorted(topics):
+        if name in filled:
+            what = "does not get the groups" if name in own else "gets neither the archived settings nor the groups"
+            say(f"warning: topic {name} has had records, so it {what}")
+        elif name not in own:
+            say(f"topic {name} exists, and keeps its own settings")
 
 
 def _check_absent(frame: Any, server: Mapping[str, str], topics: list[str]) -> None:
@@ -339,8 +345,8 @@ def main(
 ) -> None:
     """Restore the archive at PATH: schemas, records, and for the topics that it creates, settings and groups.
 
-    Exits with 1 if the restored records differ from the archive, or if without --to the cluster refuses a setting or a
-    group's position.
+    Exits with 1 if the restored records differ from the archive, or if without --to the cluster refuses a setting, a
+    group's position or a schema.
     """
     total = local_bytes(path)
     with reported_errors():

@@ -134,6 +134,7 @@ class ReadOptions:
     group_reset: str
     check_crcs: bool = True
     track_topic_ids: bool = True
+    fail_on_deleted_topics: bool = True
     single_query: bool = False
     receive_buffer_bytes: int = -1
     client: ClientSettings = field(default_factory=ClientSettings)
@@ -182,6 +183,7 @@ class ReadOptions:
             group_reset=_group_reset(given),
             check_crcs=flag(given, "kafka.check.crcs", True),
             track_topic_ids=flag(given, "odradek.track.topic.ids", True),
+            fail_on_deleted_topics=flag(given, "odradek.fail.on.deleted.topics", True),
             single_query=flag(given, "odradek.single.query", False),
             receive_buffer_bytes=count_or_unset(given, "kafka.receive.buffer.bytes", -1),
             client=client_settings(given),

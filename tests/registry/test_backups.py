@@ -7,6 +7,7 @@ import pytest
 import odradek
 from odradek.copying.groups import Group, set_positions
 from odradek.copying.settings import apply_settings
+from odradek.copying.subjects import Subjects
 from odradek.network.client.group_offsets import commit_offsets
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry.admin import RegistryAdmin
@@ -72,7 +73,7 @@ def test_schemas_keep_their_ids(old, new):
     assert schemas.lacks(["orders"]) == ["the schemas of topic orders (id 77): the registry has no such schema"]
     versions = schemas.of_topics(["orders"])
     assert sorted(each[:3] for each in versions) == [("money", 1, 2), ("orders-key", 1, 4), ("orders-value", 1, 3)]
-    assert [import_schemas(target, versions, schemas.deleted, {}) for _ in range(2)] == [3, 0]
+    assert [import_schemas(target, Subjects(versions, schemas.deleted), {}) for _ in range(2)] == [3, 0]
     assert [target.by_id(number) for number in (3, 4)] == [source.by_id(number) for number in (3, 4)]
     assert target.subjects() == ["money", "orders-value"]
     assert target.register("orders-value", ORDER) == 3
@@ -80,7 +81,7 @@ def test_schemas_keep_their_ids(old, new):
     assert target.register("refunds-value", {"schema": '"long"'}) == source.register("b", {"schema": '"bytes"'}) == 5
     schemas.add({"clash": {prefix(1): True, prefix(5): True}}, source)
     with pytest.raises(RegistryError, match="the id 5 belongs to another schema"):
-        import_schemas(target, schemas.of_topics(["clash"]), [], {})
+        import_schemas(target, Subjects(schemas.of_topics(["clash"])), {})
     assert "other" not in target.subjects()
 
 
@@ -109,15 +110,15 @@ def test_a_recovered_registry_refuses_what_the_old_one_refused():
 
         cluster.reset()
         assert current_levels(registry, subjects) == {}
-        assert import_schemas(registry, versions, [], archived) == 2
+        assert import_schemas(registry, Subjects(versions), archived) == 2
         assert levels() == ["FULL", "FORWARD", "FULL"]
         with pytest.raises(RegistryError, match="incompatible"):
             registry.register("orders-value", {"schema": '"long"'})
 
         # A registry that is in use keeps its default, and the levels of its subjects.
         cluster.reset()
-        import_schemas(registry, versions[:1], [], {})
-        import_schemas(registry, versions, [], archived)
+        import_schemas(registry, Subjects(versions[:1]), {})
+        import_schemas(registry, Subjects(versions), archived)
         assert levels() == ["BACKWARD", "BACKWARD", "FULL"]
 
 

@@ -66,6 +66,7 @@ class StreamPlanner:
         self._last_batch_ms: int | None = None
         self._hint = PackingHint(options)
         self._watch = StreamWatch(metadata, clock)
+        self._may_leave_topics = options.subscription.pattern is not None and not options.fail_on_deleted_topics
         self.last_known: dict[Partition, int] = {}
 
     def prepare_available_now(self) -> None:
@@ -133,22 +134,35 @@ class StreamPlanner:
         """The end of what is there. An end before the start, or a partition that is gone, is asked for again, as a new
         leader may lag for a moment and a broker that has just started knows no topic; if it stays, records are gone:
         report it, and read on from the new end as Spark's connector does, or from the start of a recreated topic."""
+        seen = {**(begin.latest or {}), **self.last_known}
         if self._target is not None and self._target.offsets != begin.offsets:
             self._latest(begin)  # the lag includes what has arrived since
         end = self._target if self._target is not None else self._latest(begin)
         deadline = self._clock.monotonic_ms() + SUSPICION_MS
         attempts = 0
-        while losses := _losses(begin, end):
+        while losses := _losses(begin, end, with_left=self._may_leave_topics):
             if attempts >= self._options.fetch_retries and self._clock.monotonic_ms() >= deadline:
                 break
             attempts += 1
             pause(self._clock, max(self._options.fetch_retry_interval_ms, SUSPICION_STEP_MS))
             end = self._latest(begin)
-        for loss in losses:
-            self._report(loss)
+        deleted = self._deleted(begin, end, seen)
+        for topic, loss in losses:
+            if topic not in deleted:
+                self._report(loss)
+        for topic in sorted(deleted):
+            logger.warning("topic %s was deleted, with any records that it got after the last batch", topic)
         if self._is_available_now:
             self._target = end
         return end
+
+    def _deleted(self, begin: Position, end: Position, seen: Offsets) -> set[str]:
+        """The topics that are gone, and that the query may leave: it has their ids, and has read to the ends `seen`."""
+        if not self._may_leave_topics:
+            return set()
+        unread = {each[0] for each, at in begin.offsets.items() if seen.get(each, at) > at}
+        gone = begin.topic_ids.keys() - {topic for topic, _ in end.offsets}
+        return set(filter(self._options.subscription.matches, gone - unread))
 
     def _must_wait(self, begin: Mapping[Partition, int], end: Mapping[Partition, int]) -> bool:
         minimum = self._options.min_offsets_per_trigger
@@ -218,19 +232,23 @@ class StreamPlanner:
         return found
 
 
-def _losses(begin: Position, end: Position) -> list[str]:
-    """What was there at the start of a batch and is not at its end."""
-    found = [
-        f"topic {topic} was deleted and created again, so its unread records are gone, and going on would repeat any "
-        "records that were restored into it"
-        for topic in sorted(begin.recreated_in(end))
-    ]
+def _losses(begin: Position, end: Position, *, with_left: bool) -> list[tuple[str, str]]:
+    """Each topic with what it had at the start of a batch and lacks at the end.
+
+    `with_left` also counts the recreation of a topic that the query has left, because its deletion was not reported.
+    """
+    recreation = (
+        "was deleted and created again, so its unread records are gone, and going on would repeat any records that "
+        "were restored into it"
+    )
+    recreated = (begin.whole() if with_left else begin).recreated_in(end)
+    found = [(topic, f"topic {topic} {recreation}") for topic in sorted(recreated)]
     for (topic, partition), offset in sorted(begin.offsets_valid_in(end).items()):
         last = end.offsets.get((topic, partition))
         if last is None:
-            found.append(f"{topic}-{partition} is gone")
+            found.append((topic, f"{topic}-{partition} is gone"))
         elif last < offset:
-            found.append(f"{topic}-{partition} ended at {offset} and now ends at {last}")
+            found.append((topic, f"{topic}-{partition} ended at {offset} and now ends at {last}"))
     return found
 
 

@@ -1,7 +1,7 @@
 """Checks and creates the topics that a restore writes to.
 
-A new topic has unlimited retention until it gets its settings. A topic that already has archived records is refused,
-unless `--where`, `--to`, `--no-verify` or `--records-only` is set.
+A new topic neither deletes nor compacts records until it gets its settings. Until then its `retention.bytes` marks it
+as unfinished, so that a restore which is repeated after a crash does not take it for someone else's topic.
 """
 
 from __future__ import annotations
@@ -10,12 +10,9 @@ from collections.abc import Collection, Mapping
 
 import click
 
-from odradek.client.admin.configs import TOPIC_RESOURCE, describe_configs
-from odradek.client.admin.topics import BROKER_DEFAULT
-from odradek.copying.settings import Extent
+from odradek.copying.settings import POLICY, RETENTION_BYTES, SIZE_LIMIT, Extent, default_settings, read_settings
 from odradek.log.records.compression.codecs import Codec
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.spark_jobs.jobs.target_topics import ensure_topics
 from odradek.spark_jobs.options.read import Partition
 from odradek.spark_jobs.options.write import WriteOptions
@@ -23,11 +20,10 @@ from odradek.timer.plurals import counted
 
 # Restored records keep their timestamps, so a broker's retention time could delete old ones within minutes.
 NEW_TOPIC_CONFIGS = {"retention.ms": "-1", "message.timestamp.type": "CreateTime"}
-_SIZE_LIMIT = "max.message.bytes"
+_UNFINISHED = str(9 * 10**18)
 _KAFKAS_LIMIT = 1_048_588
 # By how much an `Extent` may overstate a record.
 _DOUBT_BYTES = 1024
-_TIMEOUT_MS = 60_000
 
 
 class TargetTopics:
@@ -47,6 +43,7 @@ class TargetTopics:
         self._largest = largest if target is None else {target: max(largest.values(), default=0)}
         found = client.metadata(self._wanted)
         self._existing = {name: len(each.partitions) for name, each in found.topics.items() if each.partitions}
+        self._settings = read_settings(client, self._existing)[0]
         self.cluster_id = found.cluster_id
 
     def check(self, places: Collection[Partition]) -> None:
@@ -59,30 +56,32 @@ class TargetTopics:
                 )
         if WriteOptions.parse(self._options).codec is not Codec.NONE:
             return
-        for topic in sorted(self._existing.keys() & self._largest.keys()):
-            if (limit := self._size_limit(topic)) is not None and self._largest[topic] > limit + _DOUBT_BYTES:
+        for topic in sorted(self._settings.keys() & self._largest.keys()):
+            limit = self._settings[topic].in_effect.get(SIZE_LIMIT)
+            if limit is not None and self._largest[topic] > int(limit) + _DOUBT_BYTES:
                 raise click.ClickException(
-                    f"topic {topic} has {_SIZE_LIMIT}={limit}, and the largest record needs {self._largest[topic]}; "
+                    f"topic {topic} has {SIZE_LIMIT}={limit}, and the largest record needs {self._largest[topic]}; "
                     "increase that limit"
                 )
 
-    def create(self) -> set[str]:
-        """Create the missing topics, each with room for its largest record, and return them."""
+    def create(self, with_settings: Collection[str]) -> set[str]:
+        """Create the missing topics, each with room for its largest record, and return them.
+
+        Those ``with_settings`` are marked as unfinished.
+        """
         created = set()
         for topic in sorted(self._wanted.keys() - self._existing.keys()):
             configs, largest = dict(NEW_TOPIC_CONFIGS), self._largest.get(topic, 0)
-            if largest > (self._size_limit(topic) or _KAFKAS_LIMIT):
-                configs[_SIZE_LIMIT] = str(max(largest, _KAFKAS_LIMIT))
+            defaults = default_settings(self._client, topic)
+            if largest > int(defaults.get(SIZE_LIMIT, _KAFKAS_LIMIT)):
+                configs[SIZE_LIMIT] = str(max(largest, _KAFKAS_LIMIT))
+            if topic in with_settings:
+                configs[RETENTION_BYTES] = _UNFINISHED
+                configs |= {POLICY: "delete"} if defaults.get(POLICY, "delete") != "delete" else {}
             if not ensure_topics(self._options, {topic: self._wanted[topic]}, configs):
                 created.add(topic)
         return created
 
-    def _size_limit(self, topic: str) -> int | None:
-        """The topic's limit, or that which it would be created with. None if this login may not know it."""
-        if topic in self._existing:
-            (result,) = describe_configs(self._client, TOPIC_RESOURCE, [topic], [_SIZE_LIMIT])
-        else:
-            trial = CreatableTopic(name=topic, num_partitions=BROKER_DEFAULT, replication_factor=BROKER_DEFAULT)
-            request = CreateTopicsRequest(topics=[trial], timeout_ms=_TIMEOUT_MS, validate_only=True)
-            (result,) = self._client.call_controller(request).topics
-        return next((int(each.value) for each in result.configs or () if each.name == _SIZE_LIMIT), None)
+    def unfinished(self) -> set[str]:
+        """Return the topics that an earlier restore has created, and has not given their settings."""
+        return {topic for topic, each in self._settings.items() if each.own.get(RETENTION_BYTES) == _UNFINISHED}

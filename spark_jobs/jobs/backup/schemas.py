@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field
 
+from odradek.copying.subjects import Subjects, import_subjects
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry.admin import NO_SCHEMA, RefusedError, RegistryAdmin, Version
-from odradek.schemas.registry.copying import Report, carry_out, plan_import, references_of
+from odradek.schemas.registry.copying import references_of
 from odradek.schemas.registry.subjects import context_of
 from odradek.spark_jobs.driver.notes import Notes
 from odradek.spark_jobs.driver.session import Files, say
@@ -100,24 +101,14 @@ class Schemas:
         return None
 
 
-def import_schemas(
-    registry: RegistryAdmin, versions: list[Version], deleted: Collection[tuple[str, int]], levels: Mapping[str, str]
-) -> int:
-    """Give each id its archived meaning, and return how many versions were missing. Raises RegistryError.
+def import_schemas(registry: RegistryAdmin, subjects: Subjects, levels: Mapping[str, str]) -> int:
+    """Run `import_subjects`, and give the new subjects the levels that applied to them. Raises RegistryError."""
 
-    Nothing is changed if the registry has another schema under one of the ids or versions.
-    """
-    report = Report()
-    plan = plan_import(versions, deleted, registry, report)
-    if not report.uncompared:
-        # Before the versions, because a repeated restore leaves the levels of existing subjects alone.
-        new = [name for name in {each.subject for each in plan.imports} if not registry.versions(name, deleted=True)]
+    def restore_levels(new: list[str]) -> None:
         for each in set_levels(registry, levels, new):
             say(f"warning: cannot restore {each}")
-        carry_out(plan, registry, report, lambda _: None)
-    if problems := report.uncompared + report.failed:
-        raise RegistryError("; ".join(problems))
-    return len(plan.imports)
+
+    return import_subjects(registry, subjects, restore_levels)
 
 
 def _is_subject_of(subject: str, topic: str) -> bool:

@@ -8,13 +8,24 @@ from typing import Any
 import click
 
 from odradek.copying.groups import FAILURES, Group, Positions, set_positions
-from odradek.copying.settings import Extent, TopicSettings, apply_settings, for_copy, settings_of
+from odradek.copying.settings import (
+    RETENTION_BYTES,
+    UNLIMITED,
+    Extent,
+    TopicSettings,
+    apply_settings,
+    for_copy,
+    settings_of,
+)
+from odradek.copying.subjects import Subjects
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry.admin import RegistryAdmin
-from odradek.spark_jobs.driver.session import say
+from odradek.spark_jobs.driver.session import Files, say
 from odradek.spark_jobs.jobs.backup.catalog import Catalog, Commit, Topic
+from odradek.spark_jobs.jobs.backup.levels import read_levels
 from odradek.spark_jobs.jobs.backup.schemas import Schemas, import_schemas
+from odradek.spark_jobs.jobs.backup.subjects import archived_subjects, around
 from odradek.timer.plurals import counted
 
 # An archive is a history, which a retention that nobody has chosen must not delete once it is restored.
@@ -23,29 +34,44 @@ _WAY_OUT = "Nothing was restored. To restore the records although they may decod
 
 
 def bring_schemas(
-    schemas: Schemas,
-    levels: Mapping[str, str],
-    topics: Collection[str],
-    registry: RegistryAdmin | None,
-    at_home: Collection[str],
-) -> None:
+    files: Files, topics: Collection[str], registry: RegistryAdmin | None, at_home: Collection[str]
+) -> list[str]:
     """Make each schema id of these topics mean the same in the registry. Raises click.ClickException.
 
-    The topics ``at_home`` were archived from the target cluster, where their ids still mean the same.
+    Returns what could not be restored of the versions that no record names. The topics ``at_home`` were archived from
+    the target cluster, where their ids still mean the same.
     """
+    schemas = Schemas.read(files) or Schemas()
     if lacks := schemas.lacks(topic for topic in topics if topic not in at_home):
         raise click.ClickException(f"the archive lacks {'; '.join(lacks)}. {_WAY_OUT}")
     for each in schemas.lacks(topics):
         say(f"warning: the archive lacks {each}")
-    if not (versions := schemas.of_topics(topics)):
-        return
+    named = Subjects(schemas.of_topics(topics), schemas.deleted)
+    whole = around(named, archived_subjects(files), topics)
+    if not whole.versions:
+        return []
     if registry is None:
-        raise click.ClickException(f"the records name schemas; add --schema-registry with the target's. {_WAY_OUT}")
+        if named.versions:
+            raise click.ClickException(f"the records name schemas; add --schema-registry with the target's. {_WAY_OUT}")
+        names = ", ".join(sorted({each.subject for each in whole.versions}))
+        say(f"warning: the subjects {names} were not restored; add --schema-registry with the target's")
+        return []
+    levels = read_levels(files)
+    if (refusal := _import(registry, whole, levels)) is None:
+        return []
+    if named.versions and (error := _import(registry, named, levels)) is not None:
+        raise click.ClickException(f"cannot restore the schemas: {error}. {_WAY_OUT}")
+    return [f"the schema versions that no record names, and the highest id: {refusal}"]
+
+
+def _import(registry: RegistryAdmin, subjects: Subjects, levels: Mapping[str, str]) -> RegistryError | None:
+    """Import subjects, and return the error if that fails."""
     try:
-        imported = import_schemas(registry, versions, schemas.deleted, levels)
+        imported = import_schemas(registry, subjects, levels)
     except RegistryError as error:
-        raise click.ClickException(f"cannot restore the schemas: {error}. {_WAY_OUT}") from None
-    say(f"imported {counted(imported, 'schema version')}; the registry had {len(versions) - imported}")
+        return error
+    say(f"imported {counted(imported, 'schema version')}; the registry had {len(subjects.versions) - imported}")
+    return None
 
 
 def bring_settings(client: ClusterClient, topic: str, archived: Topic, extent: Extent | None) -> list[str]:
@@ -59,6 +85,7 @@ def bring_settings(client: ClusterClient, topic: str, archived: Topic, extent: E
         replicas = min(len(each.replicas) for each in client.topic(topic).partitions.values())
         present = settings_of(client, topic).in_effect
         wanted, reasons = for_copy(source, present, extent, replicas, client.clock.wall_ms())
+        wanted.setdefault(RETENTION_BYTES, UNLIMITED)  # in place of the mark of an unfinished topic
         refused = apply_settings(client, topic, wanted)
     except FAILURES as error:
         return [f"the settings of topic {topic} ({_pairs(settings)}): {error}"]

@@ -194,6 +194,13 @@ SOURCE = [
         "Whether a stream compares topic IDs, so that a deleted and recreated topic is reported as data loss. "
         "Set to `false` to continue a checkpoint on another cluster with the same offsets.",
     ),
+    ours(
+        "odradek.fail.on.deleted.topics",
+        "S",
+        "true",
+        "Whether the deletion of a topic that `subscribePattern` matched is data loss, although no record is known to "
+        "be unread. With `false`, the default of the jobs `archive`, `mirror` and `table`, it causes a warning.",
+    ),
     same("kafka.check.crcs", "RS", "true", "Whether the checksum of each fetched record batch is verified."),
     same("kafka.request.timeout.ms", "RSW", "30000", "How long to wait for a broker's response to a request, in ms."),
     differs(

@@ -309,3 +309,30 @@ def test_a_running_stream_warns_once_of_a_transaction_that_lasts_and_never_of_sh
         assert second > 30 or not caplog.messages
     (warning,) = caplog.messages
     assert "t-0 at offset 130" in warning
+
+
+@pytest.mark.parametrize(
+    ("options", "is_left"),
+    [
+        ({"subscribePattern": "[tu]"}, True),
+        ({"subscribePattern": "[tu]", "maxOffsetsPerTrigger": "2"}, False),
+        ({"subscribePattern": "[tu]", "odradek.fail.on.deleted.topics": "true"}, False),
+        ({"subscribe": "t,u"}, False),
+    ],
+)
+def test_a_query_may_leave_a_deleted_topic_of_its_pattern_unless_it_knows_of_unread_records(options, is_left, caplog):
+    other = ("u", 0)
+    cluster = MadeUpCluster({}, {A: 5, other: 5}, ids={"t": OLD_ID, "u": NEW_ID})
+    stream = planner(cluster, **{"odradek.fail.on.deleted.topics": "false", "startingOffsets": "earliest", **options})
+    start = stream.latest_offset(INITIAL, ReadMaxRows(2))
+    cluster.ends = {A: 9}
+    if not is_left:
+        with pytest.raises(DataLossError, match="u-0 is gone"):
+            stream.latest_offset(start, ALL)
+        return
+    end = stream.latest_offset(start, ALL)
+    assert stream.ranges(start, end) == [Range("t", 0, 5, 9)]
+    assert caplog.messages == ["topic u was deleted, with any records that it got after the last batch"]
+    cluster.ends[other], cluster.ids["u"] = 7, b"c" * 16
+    with pytest.raises(DataLossError, match="topic u was deleted and created again"):
+        stream.latest_offset(end, ALL)

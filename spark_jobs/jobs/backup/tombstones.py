@@ -1,0 +1,134 @@
+"""Finds the keys whose tombstones were cleaned before the archive could read them. A restore would revive those keys.
+
+A tombstone stays for `delete.retention.ms`, and leaves a gap in the offsets. Only if the job has taken longer than that
+and has met a gap does it compare the archive's keys with the topic's, which reads the whole topic.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, NamedTuple
+
+from odradek.copying.settings import POLICY, TOMBSTONE_MS
+from odradek.spark_jobs.connector.cluster import ClusterMetadata
+from odradek.spark_jobs.connector.offsets.planning import Offsets
+from odradek.spark_jobs.connector.offsets.resolve import earliest, latest
+from odradek.spark_jobs.driver.notes import Notes
+from odradek.spark_jobs.driver.session import Files
+from odradek.spark_jobs.jobs.backup.catalog import Catalog, Topic
+from odradek.spark_jobs.jobs.backup.progress import STATE
+from odradek.spark_jobs.options.connection import lookup_options
+from odradek.spark_jobs.options.read import ReadOptions
+from odradek.spark_jobs.tables.sql import caching
+from odradek.timer.clock import Clock
+from odradek.timer.plurals import counted
+
+NOTES = f"{STATE}/tombstones"
+# Of `delete.retention.ms`. A check that is not noted only makes the next one come earlier.
+_NOTED_AFTER = 0.1
+
+
+class Checked(NamedTuple):
+    """At a time, a topic's partitions had these ends. Before them, the archive lacks the tombstones of `keys` keys."""
+
+    at_ms: int
+    ends: list[int]
+    keys: int = 0
+
+
+def read_checks(files: Files) -> dict[str, Checked]:
+    """Return the last check of each compacted topic."""
+    return {topic: Checked(*row) for topic, row in Notes(files, NOTES).read().items()}
+
+
+def missed_tombstones(checks: Mapping[str, Checked], topics: Iterable[str]) -> list[str]:
+    """Return what the archive lacks of these topics."""
+    return [
+        f"the tombstones of {counted(checks[topic].keys, 'key')} of topic {topic}, which were cleaned before they were "
+        "archived, so a restore brings back deleted keys; `odradek backup create` keeps a compacted topic as it is"
+        for topic in sorted(topics)
+        if topic in checks and checks[topic].keys
+    ]
+
+
+class TombstoneWatch:
+    """Checks the compacted topics of one run, each time that the archive has reached the ends that they had before."""
+
+    def __init__(self, files: Files, source: Mapping[str, str], rows: Callable[[], Any], clock: Clock) -> None:
+        self._files, self._source, self._rows, self._clock = files, source, rows, clock
+        self._options = ReadOptions.parse(source, streaming=True)
+        self._awaited: dict[str, Checked] = {}
+
+    def check(self, catalog: Catalog, reached: Offsets) -> None:
+        """Note what the archive lacks before the offsets that it has `reached`. Raises ApiError and OSError."""
+        periods = {name: ms for name, each in catalog.items() if (ms := _tombstone_ms(each)) is not None}
+        if not periods:
+            return
+        old = read_checks(self._files)
+        new = dict(old)
+        with ClusterMetadata(self._options) as cluster:
+            for topic, current in self._ends_now(cluster, periods).items():
+                awaited = self._awaited.setdefault(topic, current)
+                if not any(name == topic for name, _ in reached):
+                    new.setdefault(topic, Checked(current.at_ms, []))
+                elif all(reached.get((topic, number), 0) >= end for number, end in enumerate(awaited.ends)):
+                    new[topic] = self._checked(cluster, topic, old.get(topic, Checked(0, [])), awaited, periods[topic])
+                    self._awaited[topic] = current
+        if new != old:
+            Notes(self._files, NOTES).write(new)
+
+    def _ends_now(self, cluster: ClusterMetadata, topics: Mapping[str, int]) -> dict[str, Checked]:
+        found: dict[str, Checked] = {}
+        now_ms = self._clock.wall_ms()
+        partitions = [each for each in cluster.partitions(self._options, tolerate_missing=True) if each[0] in topics]
+        for (topic, _), end in sorted(latest(cluster, partitions, tolerate_missing=True).items()):
+            found.setdefault(topic, Checked(now_ms, [])).ends.append(end)
+        return found
+
+    def _checked(
+        self, cluster: ClusterMetadata, topic: str, last: Checked, awaited: Checked, period_ms: int
+    ) -> Checked:
+        """Return the check that is to be noted, now that the archive has the records before the `awaited` ends."""
+        elapsed_ms = self._clock.wall_ms() - last.at_ms
+        if elapsed_ms < period_ms * _NOTED_AFTER:
+            return last
+        if elapsed_ms < period_ms or last.ends == awaited.ends or not self._has_gap(topic, last.ends, awaited.ends):
+            return awaited._replace(keys=last.keys)
+        return awaited._replace(keys=self._revived_keys(cluster, topic, len(awaited.ends)))
+
+    def _has_gap(self, topic: str, starts: list[int], ends: list[int]) -> bool:
+        from pyspark.sql import functions as f
+
+        offset = f.col("offset")
+        between = (offset >= f.coalesce(_of_partition(starts), f.lit(0))) & (offset < _of_partition(ends))
+        return bool(self._rows().where((f.col("topic") == topic) & between).count() != sum(ends) - sum(starts))
+
+    def _revived_keys(self, cluster: ClusterMetadata, topic: str, partitions: int) -> int:
+        """Count the keys that end with a value in the archive, and that compaction has removed from the topic."""
+        from pyspark.sql import functions as f
+
+        rows = self._rows().where((f.col("topic") == topic) & f.col("key").isNotNull())
+        is_alive = f.max_by(f.col("value").isNotNull(), "offset")
+        archived = rows.groupBy("partition", "key").agg(f.max("offset").alias("offset"), is_alive.alias("is_alive"))
+        options = {"subscribe": topic, "columns": "key,partition", "failOnDataLoss": "false"}
+        present = rows.sparkSession.read.format("odradek").options(**lookup_options(self._source), **options).load()
+        with caching() as cached:
+            absent = cached(archived.where("is_alive").join(present, ["partition", "key"], "left_anti"))
+            if not absent.count():
+                return 0
+            # Afterwards, so that no key which retention has removed meanwhile is counted.
+            starts = earliest(cluster, [(topic, number) for number in range(partitions)])
+            return int(absent.where(f.col("offset") >= _of_partition([at for _, at in sorted(starts.items())])).count())
+
+
+def _of_partition(offsets: list[int]) -> Any:
+    """Return the column with the offset of each row's partition; null for a later partition."""
+    from pyspark.sql import functions as f
+
+    return f.get(f.expr(f"array({', '.join(f'{each}L' for each in offsets)})").cast("array<bigint>"), "partition")
+
+
+def _tombstone_ms(topic: Topic) -> int | None:
+    """Return how long a topic keeps a tombstone; None if it is not compacted."""
+    settings = topic.inherited | (topic.settings or {})
+    return int(settings.get(TOMBSTONE_MS, 0)) if "compact" in settings.get(POLICY, "") else None

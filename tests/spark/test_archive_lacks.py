@@ -1,0 +1,115 @@
+"""What an archive or its restore could lose beside the records is kept, or else reported."""
+
+import pytest
+from confluent_kafka import Producer
+
+import odradek
+from odradek.schemas.framing import frame_head
+from odradek.schemas.registry.admin import RegistryAdmin
+from odradek.spark_jobs.jobs import archive, restore
+from tests.spark.tables import Record, committed_records, send
+from tests.spark.test_archive_restore import invoke
+from tests.spark.test_mirror import topic_config
+from tests.spark.topics import fill, make_topic
+from tests.support.polling import eventually
+
+NUMBER, TEXT, FLAG, OTHER = ({"schema": f'"{each}"'} for each in ("long", "string", "boolean", "bytes"))
+
+
+@pytest.fixture(scope="module")
+def small():
+    with odradek.Cluster(schema_registry=True, config={"log.cleaner.backoff.ms": "100"}) as cluster:
+        cluster.bootstrap = cluster.bootstrap_servers
+        yield cluster
+
+
+def test_subjects_are_restored_whole_with_the_highest_id(spark, small, tmp_path):
+    registry, options = RegistryAdmin(small.schema_registry.url), ["--schema-registry", small.schema_registry.url]
+    registry.set_config("orders-value", {"compatibility": "NONE"})
+    schemas = [("orders-value", NUMBER), ("orders-value", TEXT), ("empty-value", FLAG), ("elsewhere-value", OTHER)]
+    assert [registry.register(*each) for each in schemas] == [1, 2, 3, 4]
+    for topic in ("orders", "empty"):
+        small.create_topic(topic)
+    producer = Producer({"bootstrap.servers": small.bootstrap})
+    producer.produce("orders", frame_head(1) + b"\2")
+    assert producer.flush(60) == 0
+    del producer
+    assert "lacks" not in invoke(archive, small, tmp_path, "--topics", "orders,empty", *options)[0]
+
+    with odradek.Cluster(schema_registry=True) as new:
+        new.bootstrap, target = new.bootstrap_servers, RegistryAdmin(new.schema_registry.url)
+        said = invoke(restore, new, tmp_path, "--topics", "empty", "--to", "unchecked")[1]
+        assert "warning: the subjects empty-value were not restored; add --schema-registry" in said
+        invoke(restore, new, tmp_path, "--schema-registry", target.url)
+        versions = [target.version(name, at)[:3] for name in target.subjects() for at in target.versions(name)]
+        assert versions == [("empty-value", 1, 3), ("orders-value", 1, 1), ("orders-value", 2, 2)]
+        assert target.config("orders-value") == {"compatibility": "NONE"}
+        assert target.register("refunds-value", {"schema": '"float"'}) == 5
+
+        # A conflict over a version that no record names does not keep the records back.
+        new.reset()
+        assert [target.register(name, each) for name, each in (("a", NUMBER), ("b", OTHER))] == [1, 2]
+        result = invoke(restore, new, tmp_path, "--schema-registry", target.url, "--topics", "orders", "--to", "o")[0]
+        assert (result["records"], target.versions("orders-value")) == (1, [1])
+        assert "the id 2 belongs to another schema" in result["not_restored"][0]
+
+
+def test_a_repeated_restore_finishes_the_topics_that_it_has_created(spark, cluster, tmp_path, monkeypatch):
+    def killed(*_):
+        raise SystemExit(137)
+
+    topic = make_topic(cluster, 1, **{"cleanup.policy": "compact", "retention.ms": "777777777"})
+    send(cluster, topic, [Record(b"a", b"1")])
+    invoke(archive, cluster, tmp_path, "--topics", topic)
+    cluster.delete_topic(topic)
+    with monkeypatch.context() as patch:
+        patch.setattr(restore, "_write", killed)
+        invoke(restore, cluster, tmp_path, exit_code=137)
+    cluster.wait_topic(topic, 1)
+    assert invoke(restore, cluster, tmp_path)[0] == {"records": 1, "mismatches": []}
+    names = ("cleanup.policy", "retention.ms", "retention.bytes")
+    eventually(lambda: [topic_config(cluster, topic, each) for each in names] == ["compact", "777777777", "-1"], "them")
+
+
+def test_a_tombstone_that_was_cleaned_between_two_runs(spark, small, tmp_path):
+    eager = {"delete.retention.ms": "0", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}
+    small.create_topic("prices", config={"cleanup.policy": "compact", **eager})
+    times = iter(range(1_700_000_000_000, 1_800_000_000_000, 1000))
+
+    def write(*pairs):
+        for key, value in pairs:
+            send(small, "prices", [Record(key, value, 0, next(times))])
+
+    def cleaned_to(*wanted):
+        write((b"roll", b""))
+        left = [(each.key(), each.value()) for each in committed_records(small, "prices")]
+        return [each for each in left if each[0] != b"roll"] == list(wanted)
+
+    write((b"a", b"1"), (b"b", b"1"))
+    invoke(archive, small, tmp_path, "--topics", "prices")
+    write((b"a", b"2"), (b"a", b"3"), (b"unseen", b"1"), (b"unseen", None))
+    eventually(lambda: cleaned_to((b"b", b"1"), (b"a", b"3")), "the compaction")
+    assert "lacks" not in invoke(archive, small, tmp_path, "--topics", "prices")[0]
+
+    write((b"b", None))
+    eventually(lambda: cleaned_to((b"a", b"3")), "the cleaning of the tombstone")
+    for _ in range(2):
+        (lack,) = invoke(archive, small, tmp_path, "--topics", "prices")[0]["lacks"]
+        assert lack.startswith("the tombstones of 1 key of topic prices")
+    assert f"warning: the archive lacks {lack}" in invoke(restore, small, tmp_path, "--to", "prices-again")[1]
+
+
+def test_a_deleted_topic_of_a_pattern_keeps_no_other_from_being_archived(spark, cluster, tmp_path):
+    kept = make_topic(cluster, 1)
+    gone, command = make_topic(cluster, 1, name=f"{kept}-gone"), [tmp_path, "--topics", f"{kept}.*", "--pattern"]
+    for topic in (kept, gone):
+        fill(cluster, topic, 3, 1)
+    invoke(archive, cluster, *command)
+    cluster.delete_topic(gone)
+    fill(cluster, kept, 2, 1)
+    result = invoke(archive, cluster, *command)[0]
+    assert {each["topic"]: each["records"] for each in result["partitions"]} == {kept: 5, gone: 3}
+    assert result["lacks"] == [f"any records that topic {gone} got between the last batch and its deletion"]
+    assert "lacks" not in invoke(archive, cluster, *command)[0]
+    make_topic(cluster, 1, name=gone)
+    assert f"topic {gone} was deleted and created again" in invoke(archive, cluster, *command, exit_code=1)[1]
