@@ -39,6 +39,7 @@ from tests.support.raw_transactions import RawProducer
 from tests.support.registry import Rest
 from tests.support.release_data import TIMEOUT_S, read
 from tests.support.releases import (
+    CATALOGS_RELEASE,
     EMBEDDED_RELEASE,
     JAVA_RELEASE,
     KAFKA4_RELEASE,
@@ -77,6 +78,8 @@ def check_contents(bootstrap, release=JAVA_RELEASE):
         expected |= {data.TIERED: 1, "_schemas": 1}
     if release in since(SEALED_RELEASE):
         expected[data.TRIMMED] = 1
+    if release in since(CATALOGS_RELEASE):
+        expected["_schemas-highest-ids"] = 1
 
     def in_sync():
         topics = admin.list_topics(timeout=TIMEOUT_S).topics.values()
