@@ -1,7 +1,7 @@
 // The page begins here: who is there, then the view that the address names.
 
 import { away, session, watchSession } from "./lib/api.js";
-import { h, replace } from "./lib/dom.js";
+import { h, replace, visible } from "./lib/dom.js";
 import { outage, poll, refresh } from "./lib/live.js";
 import { current, find, Life, route } from "./lib/router.js";
 import { applyTheme, shell, showLogin, toggleTheme } from "./lib/shell.js";
@@ -70,7 +70,7 @@ async function show() {
     });
     if (mine.signal.aborted) return;
     replace(frame.main, page);
-    document.title = `${view.args.name ?? view.args.id ?? module.title} · Odradek`;
+    document.title = visible(`${view.args.name ?? view.args.id ?? module.title} · Odradek`);
     await module.show({ page, main: frame.main, life: mine, args: view.args, facts });
     if (!mine.signal.aborted) document.body.dataset.shown = path;
   } catch (error) {

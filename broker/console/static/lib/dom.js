@@ -2,15 +2,28 @@
 
 const SVG = "http://www.w3.org/2000/svg";
 const NEVER = /^(on|style$|srcdoc$|formaction$|src$)/i;
+// These are invisible, and change the order in which the text around them is drawn.
+const DIRECTION_CONTROLS = /\p{Bidi_Control}/gu;
+// The names of each element's handlers, such as "onclick".
+const handlers = new WeakMap();
+
+// The text with its direction controls written as JSON's escapes. All text passes here on its way into the page.
+export const visible = (text) => String(text).replace(DIRECTION_CONTROLS, (each) => `\\u${each.charCodeAt(0).toString(16).padStart(4, "0")}`);
+
+function listen(node, name, handler) {
+  node[name] = handler;
+  handlers.set(node, new Set(handlers.get(node)).add(name));
+}
 
 function fill(node, attributes, children) {
   for (const [name, value] of Object.entries(attributes ?? {})) {
     if (value === null || value === undefined || value === false) continue;
-    if (typeof value === "function" && name.startsWith("on")) node.addEventListener(name.slice(2), value);
+    if (typeof value === "function" && name.startsWith("on")) listen(node, name, value);
     else if (name === "value" || name === "checked" || name === "disabled" || name === "hidden") node[name] = value;
     else if (name === "vars") for (const [key, text] of Object.entries(value)) node.style.setProperty(key, text);
     else if (NEVER.test(name)) throw new Error(`the attribute ${name} is not set by text`);
     else if (name === "href") node.setAttribute("href", safeAddress(value));
+    else if (name === "title") node.setAttribute(name, visible(value));
     else node.setAttribute(name, value === true ? "" : String(value));
   }
   append(node, children);
@@ -21,7 +34,7 @@ export function append(node, children) {
   for (const child of children) {
     if (child === null || child === undefined || child === false) continue;
     if (Array.isArray(child)) append(node, child);
-    else node.append(child instanceof Node ? child : String(child));
+    else node.append(child instanceof Node ? child : visible(child));
   }
 }
 
@@ -48,9 +61,15 @@ export function replace(node, ...children) {
   return node;
 }
 
-// As `replace`, but an equal child stays, with the focus and the selection in it. It keeps its own listeners.
+// As `replace`, but an equal child stays, with the focus and the selection in it. It gets the new handlers, since
+// equal elements can act on different things.
 export function update(node, ...children) {
   const fresh = [...h("div", null, children).childNodes];
   if (fresh.length !== node.childNodes.length) node.replaceChildren(...fresh);
-  else [...node.childNodes].forEach((old, index) => old.isEqualNode(fresh[index]) || old.replaceWith(fresh[index]));
+  else [...node.childNodes].forEach((old, index) => (old.isEqualNode(fresh[index]) ? takeHandlers(old, fresh[index]) : old.replaceWith(fresh[index])));
+}
+
+function takeHandlers(old, fresh) {
+  for (const name of [...handlers.get(old) ?? [], ...handlers.get(fresh) ?? []]) listen(old, name, fresh[name]);
+  old.childNodes.forEach((child, index) => takeHandlers(child, fresh.childNodes[index]));
 }

@@ -1,7 +1,8 @@
 // A table of any length: the rows in sight are elements, all others are numbers in an array.
 //
-// columns: { key, label, width, num, phone, value(row), cell(row), phoneCell(row) }; `phone: false` leaves a column out on a phone,
-// `sort: false` makes it no button. A cell is a text or a node. Order and place come from the address and go there.
+// columns: { key, label, width, num, phone, wraps, value(row), cell(row), phoneCell(row) }; `phone: false` leaves a column out on a
+// phone, and `sort: false` makes it no button. A `short` table has all its rows in the page's flow, so its columns may wrap.
+// A cell is a text or a node. Order and place come from the address and go there.
 
 import { h, replace, update } from "./dom.js";
 import { current, setParameters } from "./router.js";
@@ -169,8 +170,8 @@ export class Table {
   draw(anew) {
     const height = parseFloat(getComputedStyle(this.element).getPropertyValue("--row")) || 38;
     this.height = height;
-    this.space.style.height = `${this.rows.length * height}px`;
     const all = this.options.short;
+    if (!all) this.space.style.height = `${this.rows.length * height}px`;
     const from = all ? 0 : Math.max(0, Math.floor(this.body.scrollTop / height) - SPARE);
     const seen = all ? this.rows.length : Math.ceil((this.body.clientHeight || 600) / height) + 2 * SPARE;
     const to = Math.min(this.rows.length, from + seen);
@@ -185,7 +186,7 @@ export class Table {
       const isNew = !this.shown.has(index);
       if (isNew) this.shown.set(index, this.spare.pop() ?? this.makeRow());
       // A table that was filled outside the document did not know the height of its rows.
-      this.shown.get(index).style.transform = `translateY(${index * height}px)`;
+      if (!all) this.shown.get(index).style.transform = `translateY(${index * height}px)`;
       if (isNew || anew) this.fillRow(this.shown.get(index), index);
     }
     for (const element of this.spare) element.remove();
@@ -194,7 +195,7 @@ export class Table {
   }
 
   makeRow() {
-    const cells = this.columns.map((column) => h("div", { class: `td${column.num ? " num" : ""}`, role: "cell" }));
+    const cells = this.columns.map((column) => h("div", { class: `td${column.num ? " num" : ""}${column.wraps ? " wraps" : ""}`, role: "cell" }));
     return h("div", { class: "row", role: "row" }, cells);
   }
 
@@ -237,20 +238,17 @@ export class Table {
     this.here = next;
     old?.classList.remove("here");
     const top = next * this.height;
-    if (!this.options.short) {
-      if (top < this.body.scrollTop) this.body.scrollTop = top;
-      else if (top + this.height > this.body.scrollTop + this.body.clientHeight) {
-        this.body.scrollTop = top + this.height - this.body.clientHeight;
-      }
-    }
+    this.body.scrollTop = Math.min(top, Math.max(this.body.scrollTop, top + this.height - this.body.clientHeight));
     this.draw(false);
     this.shown.get(next)?.classList.add("here");
+    // The page may have to scroll too.
+    this.shown.get(next)?.scrollIntoView({ block: "nearest" });
     this.options.onHere?.(this.rows[next]);
   }
 
   key(event) {
     if (event.ctrlKey || event.metaKey || event.altKey || event.target !== this.body) return;
-    const page = Math.max(1, Math.floor(this.body.clientHeight / this.height) - 1);
+    const page = Math.max(1, Math.floor(Math.min(this.body.clientHeight, innerHeight) / this.height) - 1);
     const steps = { ArrowDown: 1, j: 1, ArrowUp: -1, k: -1, PageDown: page, PageUp: -page, Home: -Infinity, End: Infinity };
     if (event.key in steps) this.move(Math.min(this.rows.length, Math.max(0, this.here + steps[event.key])));
     else if (event.key === "Enter" && this.here >= 0) this.follow(this.here);
