@@ -26,6 +26,7 @@ _TEXTS = {
     ErrorCode.COORDINATOR_NOT_AVAILABLE: "The coordinator is not available. Check that all brokers are online.",
     ErrorCode.OFFSET_OUT_OF_RANGE: "The offset is outside the partition's range.",
 }
+_RESOURCE = re.compile(r"^Invalid config value for resource ConfigResource\(.*?\): ")
 _INVALID = re.compile(r"Invalid value (?P<value>.*) for configuration (?P<key>\S+): (?P<reason>.*?)\.?", re.DOTALL)
 _NEEDS = {
     "Not a number of type DOUBLE": "a number",
@@ -53,6 +54,7 @@ def problem_of(code: int, message: str | None = None) -> Problem:
 
 def _reworded(message: str) -> str:
     """Brokers refuse a configuration in the words of Kafka's Java code, which clients expect."""
+    message = _RESOURCE.sub("", message)
     if unknown := re.fullmatch(r"Unknown topic config name: (.*)", message):
         return f"Topics have no setting named {unknown[1]}."
     invalid = _INVALID.fullmatch(message)

@@ -81,11 +81,11 @@ def test_offsets_are_shown_before_they_are_set(visit: Visit) -> None:
     before = stat(page, "Lag")
     page.get_by_role("button", name="Reset offsets").click()
     dialog = page.get_by_role("dialog")
-    dialog.get_by_role("button", name="Continue").click()
+    dialog.get_by_role("button", name="Preview").click()
     expect(dialog.get_by_text("Nothing has changed yet.")).to_be_visible()
     expect(dialog.locator(".facts dd").first).to_have_text(re.compile("→ 0$"))
     assert stat(page, "Lag") == before
-    dialog.get_by_role("button", name="Continue").click()
+    dialog.get_by_role("button", name="Set 6 offsets").click()
     expect(dialog).to_have_count(0)
     found = rows(page, "Offsets")
     assert {row[2] for row in found} == {"0"}

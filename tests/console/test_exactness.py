@@ -144,7 +144,7 @@ class TestDigits:
         page.get_by_label("Reset to").select_option("to_offset")
         page.locator("dialog [name=value]").fill(str(BIG - 2))
         with page.expect_request("**/api/reset-offsets") as request:
-            button(page, "Continue").click()
+            button(page, "Preview").click()
         assert json.loads(request.value.post_data)["value"] == BIG - 2
         expect(page.get_by_text(f"{BIG:,} → {BIG - 2:,}")).to_be_visible()
 

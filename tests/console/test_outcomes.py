@@ -155,22 +155,22 @@ class TestResets:
     def test_an_empty_field_moves_nothing(self, visit, cluster, group, target, text):
         dialog = self.dialog(visit, group, target)
         for _ in range(2):
-            press(dialog, "Continue", text)
+            press(dialog, "Preview", text)
         assert committed(cluster, group, group) == [7]
 
     def test_a_shift_without_commits_has_nothing_to_reset(self, visit, cluster, group):
         dialog = self.dialog(visit, group, "shift_by", "-2")
         dialog.get_by_label("Topic").fill(topic_with(cluster))
-        press(dialog, "Continue", "Nothing to reset")
+        press(dialog, "Preview", "Nothing to reset")
 
     def test_a_shift_happens_once_also_across_a_restart(self, visit, cluster, group):
         dialog = self.dialog(visit, group, "shift_by", "-2")
-        press(dialog, "Continue", "7 → 5")
+        press(dialog, "Preview", "7 → 5")
         lose_response(visit.page, "reset-offsets")
-        press(dialog, "Continue", "Outcome unknown")
+        press(dialog, "Set 1 offset", "Outcome unknown")
         restart(cluster)
         assert committed(cluster, group, group) == [5]
-        press(dialog, "Continue")
+        press(dialog, "Set 1 offset")
         assert committed(cluster, group, group) == [5]
 
     def test_all_topics_of_a_group_are_reset_together(self, visit, cluster, group):
@@ -178,9 +178,9 @@ class TestResets:
         commit(cluster, group, {other: 1, gone: 0})
         cluster.delete_topic(gone)
         dialog = self.dialog(visit, group, "to_latest")
-        press(dialog, "Continue", "Nothing has changed yet")
+        press(dialog, "Preview", "Nothing has changed yet")
         assert sorted(dialog.locator("dd").all_inner_texts()) == ["1 → 3", "7 → 10"]
-        press(dialog, "Continue")
+        press(dialog, "Set 2 offsets")
         assert committed(cluster, group, group, other) == [10, 3]
 
 

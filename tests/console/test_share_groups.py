@@ -47,11 +47,11 @@ def test_a_share_group_in_every_view(cluster, visit):
 
     page.get_by_role("button", name="Reset offsets").click()
     dialog = page.get_by_role("dialog")
-    dialog.get_by_role("button", name="Continue").click()
+    dialog.get_by_role("button", name="Preview").click()
     expect(dialog).to_contain_text("stop its consumers")
     member.leave()
-    dialog.get_by_role("button", name="Continue").click()
+    dialog.get_by_role("button", name="Preview").click()
     expect(dialog.locator(".facts dd")).to_have_text("3 → 0")
-    dialog.get_by_role("button", name="Continue").click()
+    dialog.get_by_role("button", name="Set 1 offset").click()
     eventually(lambda: rows(page, "Offsets") == [[topic, "0", "0", "10", "10", "0"]], "the new start offset")
     assert page.title() != "run"

@@ -106,21 +106,21 @@ class Sampler:
     async def _replication(self) -> dict[str, Any]:
         manager = self._sources.replica_manager
         followers: dict[int, list[int]] = {}
-        behind: list[tuple[int, dict[str, Any]]] = []
+        behind: list[dict[str, Any]] = []
         led = 0
         for number, partition in enumerate(manager.partitions.leaders()):
             led += 1
             for replica, lag, in_sync in _copies(partition):
                 sums = followers.setdefault(replica, [0, 0, 0])
                 sums[0] += 1
-                sums[1] += lag
+                sums[1] += lag or 0
                 sums[2] += not in_sync
-                if lag > 0 or not in_sync:
-                    name = {"partition": str(partition.topic_partition), "replica": replica, "in_sync": in_sync}
-                    behind.append((lag, name))
+                if lag or not in_sync:
+                    name = str(partition.topic_partition)
+                    behind.append({"partition": name, "replica": replica, "in_sync": in_sync, "lag": lag})
             if number % _SLICE == _SLICE - 1:
                 await asyncio.sleep(0)
-        behind.sort(key=lambda each: each[0], reverse=True)
+        behind.sort(key=lambda each: (not each["in_sync"], each["lag"] or 0), reverse=True)
         return {
             "broker": manager.broker_id,
             "led": led,
@@ -132,16 +132,19 @@ class Sampler:
                 {"leader": leader, "number": number, "partitions": count, "lag": lag}
                 for leader, number, count, lag in sorted(manager.fetchers.census())
             ],
-            "behind": [{"lag": lag, **name} for lag, name in behind[:FURTHEST_BEHIND]],
+            "behind": behind[:FURTHEST_BEHIND],
         }
 
 
-def _copies(partition: Partition) -> Iterator[tuple[int, int, bool]]:
-    """(broker, records that it lacks, whether it is in sync) of each follower: a look without the lock, good enough
-    to be drawn. A follower that has not fetched yet lacks all that there is."""
+def _copies(partition: Partition) -> Iterator[tuple[int, int | None, bool]]:
+    """Each follower's id, the records that it lacks, and whether it is in sync. It takes no lock.
+
+    The lag is None until the follower has fetched from this leader.
+    """
     log = partition.log
     if log is None:
         return
     end, isr = log.log_end_offset, partition.isr_state.isr
     for replica, remote in list(partition.remote_replicas.items()):
-        yield replica, max(0, end - max(0, remote.log_end_offset)), replica in isr
+        own_end = remote.log_end_offset
+        yield replica, None if own_end < 0 else max(0, end - own_end), replica in isr

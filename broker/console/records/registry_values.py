@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.records.budget import DECODED_BYTES
 from odradek.broker.console.records.values import AUTO, Decoder, as_json
+from odradek.client.filters.record_filter import NotSearchable
 from odradek.client.filters.shown_json import shows
 from odradek.schemas.framing import NOT_FRAMED, FrameError, is_framed, schema_id
 from odradek.schemas.identity import Guid, Headers, framed, head, schema_header
@@ -96,13 +97,17 @@ class RegistryDecoder(Decoder):
     def contains(self, data: bytes, text: str) -> bool:
         found = self._result(data)
         if found is None or isinstance(found, str):
-            return super().contains(data, text)
+            if super().contains(data, text):
+                return True
+            self._require_no_schema(data)
+            return False
         whole = _text(found, self.framed(data))
         return shows(whole, text) if len(whole) <= DECODED_BYTES else text in whole
 
     def json_text(self, data: bytes) -> str | None:
         found = self._result(data)
         if found is None or isinstance(found, str):
+            self._require_no_schema(data)
             return super().json_text(data)
         text = _text(found, self.framed(data))
         return text if len(text) <= DECODED_BYTES else None
@@ -115,6 +120,11 @@ class RegistryDecoder(Decoder):
             return {**super().part(data, limit), "problem": found}
         part = self._part(found.kind.lower(), _text(found, self.framed(data)), len(data), limit)
         return {**part, "schema_id": str(found.schema_id) if isinstance(found.schema_id, Guid) else found.schema_id}
+
+    def _require_no_schema(self, data: bytes) -> None:
+        """Raise `NotSearchable` for undecoded data that names a schema: its bytes do not show what it holds."""
+        if self.needs_schema(data):
+            raise NotSearchable
 
     def _result(self, data: bytes) -> Decoded | str | None:
         try:

@@ -79,7 +79,7 @@ export function poll(life, ms, load, { slow = CLUSTER_SLOW, patienceMs = Math.ma
 
 const sentence = (text) => (/[.)]$/.test(text) ? text : `${text}.`);
 
-// For the page of one topic, group or transaction. While that does not exist or is denied, `absent(text)` stands in
+// For the page of one broker, topic, group or transaction. While that does not exist or is denied, `absent(text)` stands in
 // the place of the page's content.
 export function pollOne({ page, life }, ms, load, absent) {
   const content = [...page.children];

@@ -40,6 +40,8 @@ export class Pager {
     this.found = this.scanned = this.unsearched = 0;
     this.wasRecreated = this.hasSkipped = false;
     this.schemaProblem = null;
+    // The offsets that the last `tail` has left unread, if it was behind.
+    this.backlog = Infinity;
   }
 
   get hasOlder() {
@@ -92,14 +94,18 @@ export class Pager {
   }
 
   // Adds newer records to the page, or while `isHeld()` only learns how many there are.
-  // With `maySkip`, a page that cannot keep up starts again at the newest records.
+  // With `maySkip`, a page starts again at the newest records if its backlog does not shrink, or is more than it keeps.
   async tail(signal, { isHeld, maySkip }) {
     const wasHeld = isHeld();
     const response = await this.request(false, wasHeld ? 2 : TAIL_LIMIT, signal, wasHeld && UNFILTERED);
-    const skips = maySkip && !wasHeld && !response.recreated && distance(response.cursors, response.ends) > TAIL_LIMIT;
+    const backlog = distance(response.cursors, response.ends);
+    const isBehind = !wasHeld && !response.recreated && backlog > TAIL_LIMIT;
+    const skips = maySkip && isBehind && (backlog > KEPT || backlog >= this.backlog);
+    this.backlog = isBehind ? backlog : Infinity;
     const newest = skips && await this.request(true, TAIL_LIMIT, signal, { start: "end" });
     if (wasHeld || isHeld()) {
-      this.last.ends = response.ends;
+      Object.assign(this.last, { firsts: response.firsts, ends: response.ends });
+      this.dropDeleted();
       return;
     }
     if (newest) Object.assign(this, { rows: [], begins: null, cursors: null, hasSkipped: true });
@@ -130,7 +136,13 @@ export class Pager {
     // The cursor of a partition whose leader has not responded before lies beyond its end.
     this.cursors = isBackward ? lowest({ ...response.cursors, ...this.cursors }, response.ends) : response.cursors;
     for (const row of this.rows.splice(0, this.rows.length - KEPT)) this.begins[row.partition] = plus(row.offset, 1);
+    this.dropDeleted();
     this.changed();
+  }
+
+  // Removes the rows below their partitions' first offsets.
+  dropDeleted() {
+    this.rows = this.rows.filter((row) => row.offset >= (this.last.firsts[row.partition] ?? 0));
   }
 
   // One record, with up to 1 MiB of its key and value; null if it no longer exists.

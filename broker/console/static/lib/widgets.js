@@ -1,6 +1,6 @@
 // The small parts that views share.
 
-import { h, s, update } from "./dom.js";
+import { h, replace, s, update } from "./dom.js";
 import { plural, time } from "./format.js";
 import { current, setParameters, transactionAddress } from "./router.js";
 
@@ -19,9 +19,11 @@ export const tag = (text) => h("span", { class: "tag" }, text);
 // A phone has room for few columns, so a cell there carries a second line.
 export const twoLines = (first, second) => h("span", { class: "two-lines" }, first, h("span", { class: "second" }, second));
 
+// Figures at the head of a view. One with an address is a link to what it counts.
 export function stats(items) {
-  return h("dl", { class: "stats" }, items.filter(Boolean).map(([label, value, note, kind]) =>
-    h("div", { class: /^[\d,]{12,}$/.test(value) ? "stat long" : "stat" }, h("dt", null, label), h("dd", { class: kind ?? null, title: String(value) }, value), note ? h("small", null, note) : null)));
+  return h("dl", { class: "stats" }, items.filter(Boolean).map(([label, value, note, kind, href]) =>
+    h("div", { class: /^[\d,]{12,}$/.test(value) ? "stat long" : "stat" }, h("dt", null, label),
+      h("dd", { class: kind ?? null, title: String(value) }, href ? h("a", { href }, value) : value), note ? h("small", null, note) : null)));
 }
 
 // The last values of a series as a line with room for `length` of them, the newest at the right.
@@ -50,7 +52,7 @@ export function head({ crumb, title, sub, tools }) {
 }
 
 // The page of something that does not exist, or is denied.
-export const absent = (top) => (text) => [head(top), empty(text, h("a", { href: top.crumb[1] }, `All ${top.crumb[0].toLowerCase()}`))];
+export const absent = (top, way = `All ${top.crumb[0].toLowerCase()}`) => (text) => [head(top), empty(text, h("a", { href: top.crumb[1] }, way))];
 
 export function note(kind, ...content) {
   return h("div", { class: `note ${kind}-note`, role: "status" }, h("span", { class: "state" }, h("i", null, MARKS[kind])), h("span", null, content));
@@ -129,8 +131,7 @@ export function say(text) {
     place = h("div", { id: "said", class: "said", role: "status" });
     document.body.append(place);
   }
-  place.textContent = text;
-  place.classList.add("there");
+  replace(place, text).classList.add("there");
   clearTimeout(saidTimer);
   saidTimer = setTimeout(() => place.classList.remove("there"), 4000);
 }

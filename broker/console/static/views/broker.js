@@ -1,10 +1,11 @@
 // One broker: its directories and its configuration.
 
-import { get } from "../lib/api.js";
+import { ApiError, get } from "../lib/api.js";
+import { withAbsent } from "../lib/brokers.js";
 import { h, replace, update } from "../lib/dom.js";
 import { bytes, count, NONE, plural } from "../lib/format.js";
-import { poll } from "../lib/live.js";
-import { head, Notices, state, stats } from "../lib/widgets.js";
+import { pollOne } from "../lib/live.js";
+import { absent, head, Notices, state, stats } from "../lib/widgets.js";
 import { configTable } from "./configs.js";
 
 export const title = "Broker";
@@ -20,26 +21,29 @@ export async function show({ page, life, args, facts }) {
   const elsewhere = facts.peers?.[id];
   const tools = own ? h("a", { class: "button", href: "#/internals" }, "Internals")
     : elsewhere ? h("a", { class: "button", href: elsewhere }, "Open its console") : null;
-  replace(page, head({ crumb: ["Overview", "#/"], title: `Broker ${args.id}`, sub: own ? "serves this page" : "", tools }), notices.element, numbers,
+  const top = { crumb: ["Overview", "#/"], title: `Broker ${args.id}` };
+  // Only a broker itself can give these.
+  const details = [
     h("section", { class: "section" }, h("h2", null, "Log directories"), dirs),
-    h("section", { class: "section" }, h("h2", null, "Configuration"), configs.element));
-  await poll(life, 5000, async () => {
-    const [overview, found] = await Promise.all([get("overview", null, life.signal), get("broker", { id }, life.signal)]);
-    latest = found;
-    const broker = overview.brokers.find((each) => each.id === id);
-    notices.show([
-      !broker?.alive ? ["bad", `Broker ${id} is offline.`] : null,
-      broker?.alive ? notices.silent(found.silent, "log directories") : null,
-    ]);
+    h("section", { class: "section" }, h("h2", null, "Configuration"), configs.element),
+  ];
+  replace(page, head({ ...top, sub: own ? "serves this page" : "", tools }), notices.element, numbers, details);
+  await pollOne({ page, life }, 5000, async () => {
+    const broker = withAbsent((await get("overview", null, life.signal)).brokers, facts).find((each) => each.id === id);
+    if (!broker) throw new ApiError(404, "broker", "There is no such broker.");
+    latest = broker.alive ? await get("broker", { id }, life.signal) : null;
+    notices.show([latest ? notices.silent(latest.silent, "log directories") : ["bad", `Broker ${id} is offline.`]]);
     update(numbers, stats([
-      ["Address", broker?.host ? `${broker.host}:${broker.port}` : NONE, broker?.controller ? "is controller" : null, "text"],
-      ["Leaders", count(broker?.leaders ?? 0), "partitions"],
-      ["Replicas", count(broker?.replicas ?? 0), null],
-      ["Out of sync", count(broker?.lagging ?? 0), broker?.lagging ? "replicas not in sync" : broker?.alive && "all in sync", broker?.lagging ? "warn" : null],
+      ["Address", broker.host ? `${broker.host}:${broker.port}` : NONE, broker.controller ? "is controller" : null, "text"],
+      ["Leaders", count(broker.leaders), "partitions"],
+      ["Replicas", count(broker.replicas), null],
+      ["Out of sync", count(broker.lagging ?? 0), broker.lagging ? "replicas not in sync" : broker.alive && "all in sync", broker.lagging ? "warn" : null],
     ]));
-    update(dirs, found.dirs.length ? found.dirs.map(directory) : h("p", { class: "muted" }, "Not available: the broker does not respond, or you lack Describe on the cluster."));
+    for (const each of details) each.hidden = !latest;
+    if (!latest) return;
+    update(dirs, latest.dirs.length ? latest.dirs.map(directory) : h("p", { class: "muted" }, "Not available: the broker does not respond, or you lack Describe on the cluster."));
     configs.draw();
-  });
+  }, absent(top, "Go to the overview"));
 }
 
 function directory(dir) {

@@ -1,6 +1,7 @@
 // The cluster at a glance: numbers, and a row for each broker.
 
 import { get, session } from "../lib/api.js";
+import { withAbsent } from "../lib/brokers.js";
 import { h, replace, update } from "../lib/dom.js";
 import { atLeast, brokerName, bytes, count, NONE, plural } from "../lib/format.js";
 import { poll } from "../lib/live.js";
@@ -10,8 +11,6 @@ import { button, head, Notices, state, stats, tag } from "../lib/widgets.js";
 import { addFault, clearFaults } from "./faults.js";
 
 export const title = "Overview";
-// The cluster's metadata names an offline broker only if it has replicas. So the page adds those that it has seen.
-const known = new Set();
 
 export async function show({ page, life, facts }) {
   const numbers = h("div");
@@ -53,8 +52,8 @@ export async function show({ page, life, facts }) {
       ["Controller", brokerName(seen.controller), seen.controller < 0 ? "none elected" : null, "text"],
       ["Topics", count(seen.topics), "including internal"],
       ["Partitions", count(seen.partitions), plural(seen.brokers.reduce((sum, broker) => sum + broker.replicas, 0), "replica")],
-      ["Under-replicated", count(seen.under_replicated), seen.under_replicated ? "not all in sync" : !seen.offline && "all in sync", seen.under_replicated ? "warn" : null],
-      ["Without a leader", count(seen.offline), seen.offline ? "unavailable" : "all have a leader", seen.offline ? "bad" : null],
+      ["Under-replicated", count(seen.under_replicated), seen.under_replicated ? "not all in sync" : !seen.offline && "all in sync", seen.under_replicated ? "warn" : null, seen.under_replicated && address("/partitions", { kind: "behind" })],
+      ["Without a leader", count(seen.offline), seen.offline ? "unavailable" : "all have a leader", seen.offline ? "bad" : null, seen.offline && address("/partitions", { kind: "offline" })],
     ]));
     table.setRows(brokers);
   }
@@ -64,11 +63,6 @@ export async function show({ page, life, facts }) {
     sizes = await get("sizes", null, life.signal).catch(() => null);
     table.refresh();
   });
-}
-
-function withAbsent(brokers, facts) {
-  for (const id of [...brokers.map((each) => each.id), ...Object.keys(facts.peers ?? {}).map(Number)]) known.add(id);
-  return [...known].sort((a, b) => a - b).map((id) => brokers.find((each) => each.id === id) ?? { id, alive: false, leaders: 0, replicas: 0 });
 }
 
 function brokerState(row) {

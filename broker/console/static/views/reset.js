@@ -1,12 +1,11 @@
 // The dialog that resets a group's offsets: it previews them, and then sets exactly those.
 
 import { post } from "../lib/api.js";
-import { ask, STAY } from "../lib/dialog.js";
+import { ask } from "../lib/dialog.js";
 import { h, replace } from "../lib/dom.js";
-import { stringify } from "../lib/exact.js";
 import { count, plural } from "../lib/format.js";
 import { instant, number } from "../lib/inputs.js";
-import { facts, note, say } from "../lib/widgets.js";
+import { facts, say } from "../lib/widgets.js";
 
 const TARGETS = {
   to_earliest: { label: "Earliest" },
@@ -24,7 +23,6 @@ export function resetOffsets(group, latest) {
   const value = h("input", { name: "value", autocomplete: "off", step: 1 });
   const place = h("label", { hidden: true }, h("span"), value);
   const shown = h("div", { class: "section" });
-  let preview = null;
   target.addEventListener("change", () => {
     const { field, type } = TARGETS[target.value];
     Object.assign(value, { type: type ?? "text", value: "" });
@@ -32,33 +30,31 @@ export function resetOffsets(group, latest) {
     place.firstChild.textContent = field ?? "";
   });
   const dialog = ask({
-    title: `Reset offsets of ${group}`, action: "Continue", danger: true,
-    text: `The group must have no members. ${latest?.type === "share" ? REDELIVERY : ""}Continue previews the new offsets; press it again to set them.`,
+    title: `Reset offsets of ${group}`, action: "Preview",
+    text: `The group must have no members. ${latest?.type === "share" ? REDELIVERY : ""}You see the new offsets before you set them.`,
     fields: [
       h("label", null, "Topic (empty: all of the group's topics)",
         h("input", { name: "topic", list: "reset-topics", autocomplete: "off", placeholder: topics.join(", "), value: topics.length === 1 ? topics[0] : "" }),
         h("datalist", { id: "reset-topics" }, topics.map((each) => h("option", { value: each })))),
       h("label", null, "Reset to", target), place, shown,
     ],
-    send: async (data, change) => {
+    send: async (data) => {
       const wanted = { group, topic: data.get("topic").trim(), target: target.value, value: TARGETS[target.value].read?.(value.value) };
-      if (preview?.key === stringify(wanted)) {
-        const { offsets } = await change("reset-offsets", { ...wanted, execute: 1, previewed: byTopic(preview.offsets) });
-        return say(`The offsets were reset in ${plural(offsets.length, "partition")}.`);
-      }
       const { offsets } = await post("reset-offsets", wanted);
-      preview = { key: stringify(wanted), offsets };
       replace(shown,
         facts(offsets.slice(0, MAX_SHOWN).map(([partition, from, to, topic]) => [`${topic}-${partition}`, `${count(from)} → ${count(to)}`])),
-        offsets.length > MAX_SHOWN ? h("p", { class: "muted" }, `Not shown: ${plural(offsets.length - MAX_SHOWN, "more partition")}.`) : null,
-        note("warn", "Nothing has changed yet. Press Continue again to set these offsets."));
-      return STAY;
+        offsets.length > MAX_SHOWN ? h("p", { class: "muted" }, `Not shown: ${plural(offsets.length - MAX_SHOWN, "more partition")}.`) : null);
+      return {
+        warning: "Nothing has changed yet.",
+        action: `Set ${plural(offsets.length, "offset")}`,
+        send: async (_, change) => {
+          const done = await change("reset-offsets", { ...wanted, execute: 1, previewed: byTopic(offsets) });
+          say(`The offsets were reset in ${plural(done.offsets.length, "partition")}.`);
+        },
+      };
     },
   });
-  dialog.addEventListener("input", () => {
-    preview = null;
-    replace(shown);
-  });
+  dialog.addEventListener("input", () => replace(shown));
 }
 
 function byTopic(rows) {

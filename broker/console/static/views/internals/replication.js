@@ -18,12 +18,14 @@ export function make() {
     replace(picture, arrows(replication));
     replace(behind, replication.behind.length ? replication.behind.map((each) => h("div", { class: "trail-row change" },
       h("span", { class: "muted" }, `broker ${each.replica}`), h("span", { class: "name clip", title: each.partition }, each.partition),
-      h("span", { class: "num" }, each.in_sync ? plural(each.lag, "record") : state("warn", `out of sync, ${plural(each.lag, "record")}`))))
+      h("span", { class: "num" }, each.in_sync ? lagOf(each) : state("warn", `out of sync, ${lagOf(each)}`))))
       : empty("All followers are caught up", `${plural(replication.led, "partition")} led by this broker, with no lag.`));
   }
 
   return { element, draw };
 }
+
+const lagOf = ({ lag }) => (lag === null ? "lag unknown" : plural(lag, "record"));
 
 function arrows(replication) {
   const leaders = new Map();
@@ -51,7 +53,7 @@ function arrows(replication) {
     node(WIDTH / 2, middle, `Broker ${replication.broker}`, true));
 }
 
-const describe = (each) => `${plural(each.partitions, "partition")}, ${each.lag ? `${count(each.lag)} behind` : "no lag"}${each.out ? `, ${each.out} out of sync` : ""}`;
+const describe = (each) => `${plural(each.partitions, "partition")}, ${[each.lag && `${count(each.lag)} behind`, each.out && `${each.out} out of sync`].filter(Boolean).join(", ") || "no lag"}`;
 
 function node(x, y, label, own) {
   return s("g", { class: own ? "node own" : "node" },

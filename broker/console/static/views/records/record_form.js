@@ -60,6 +60,7 @@ export function form(life, { names, ask, hasRegistry }) {
       h("label", { class: "grow" }, "Value contains", text("text", { type: "search", placeholder: "Search" })), button),
     more);
   let partitions = new Map();
+  let isEdited = false;
 
   function arrange() {
     const isTime = start.value === "time";
@@ -83,35 +84,40 @@ export function form(life, { names, ask, hasRegistry }) {
     partition.value = [...partition.options].some((option) => option.value === chosen) ? chosen : "-1";
   }
 
-  function write() {
+  // The parameters of the address that the fields stand for.
+  function typed() {
     const { elements } = element;
-    const plain = { topic: topic.value.trim(), partition: partition.value === "-1" ? "" : partition.value,
+    return { topic: topic.value.trim(), partition: partition.value === "-1" ? "" : partition.value,
       start: start.value === "end" ? "" : start.value, value: place.hidden ? "" : start.value === "time" ? toUtc(value.value) : value.value,
       key: elements.key.value, text: elements.text.value, header: elements.header.value, field: elements.field.value.trim(),
       keys: elements.keys.value === "auto" ? "" : elements.keys.value, values: elements.values.value === "auto" ? "" : elements.values.value,
-      committed: elements.committed.checked ? "1" : "", record: "", page: "" };
-    setParameters(plain);
+      committed: elements.committed.checked ? "1" : "" };
+  }
+
+  function submit() {
+    isEdited = false;
+    setParameters({ ...typed(), record: "", page: "" });
+    ask();
   }
 
   life.on(element, "submit", (event) => {
     event.preventDefault();
-    write();
-    ask();
+    submit();
   });
+  life.on(element, "input", () => { isEdited = true; });
   life.on(element, "change", async (event) => {
     if (event.target === topic) listPartitions();
     if (event.target === file) await keepSchema(file.files[0]);
     if (life.signal.aborted) return;
     arrange();
-    if (event.target.matches("select, input[type=checkbox], input[type=file]") && topic.value && (place.hidden || value.value)) {
-      write();
-      ask();
-    }
+    if (event.target.matches("select, input[type=checkbox], input[type=file]") && topic.value && (place.hidden || value.value)) submit();
   });
   arrange();
   return {
     element,
     isFiltered: () => Boolean(get("key") || get("text") || get("header") || get("field")),
+    // Submits what has been typed since the last time. Returns false if a field is not valid.
+    submitEdits: () => !isEdited || (element.reportValidity() && (submit(), true)),
     busy: (on) => { button.disabled = on; },
     load: async () => {
       // The form works without the list of names.

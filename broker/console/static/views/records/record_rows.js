@@ -21,7 +21,7 @@ export function warnings({ last, unsearched, schemaProblem, wasRecreated }) {
     ...Object.entries(last.problems).slice(0, MAX_PROBLEMS).map(([partition, text]) => `Partition ${partition}: ${text}`),
     Object.keys(last.problems).length > MAX_PROBLEMS && `In all, ${plural(Object.keys(last.problems).length, "partition")} cannot be read.`,
     schemaProblem && `Some keys or values could not be decoded with the schema registry and are shown as bytes: ${schemaProblem}`,
-    unsearched && `Too large for this filter, and not searched: ${plural(unsearched, "record")}.`,
+    unsearched && `${schemaProblem ? "Not decoded or too large" : "Too large"} for this filter, and not searched: ${plural(unsearched, "record")}.`,
     last.left_out && `Not shown: the last ${plural(last.left_out, "partition")}. Select a partition to see its records.`,
   ].filter(Boolean).map((text) => ["warn", text]);
 }

@@ -81,6 +81,7 @@ export async function show({ page, main, life, facts }) {
   const isLive = () => current().parameters.get("live") === "1";
 
   function setLive(on) {
+    if (on && !controls.submitEdits()) return;
     setParameters({ live: on ? "1" : "" });
     live.setAttribute("aria-pressed", String(on));
     if (on) refresh();
@@ -254,9 +255,10 @@ function pace({ behind, hasSkipped }, isHeld) {
   return hasSkipped ? ". Live skipped records to keep up; Older shows them" : "";
 }
 
-function absence({ last, hasMore, offsets, isBackward }, state, isFiltered) {
+function absence({ last, hasMore, offsets, isBackward, scanned, unsearched }, state, isFiltered) {
   if (state === "running") return ["Searching …", "Matches appear here as they are found."];
   if (Object.keys(last.problems).length) return ["Nothing to show", "Not all partitions could be read."];
+  if (unsearched) return [scanned ? "Not all records were searched" : "Nothing was searched", "The notes above give the reason."];
   if (hasMore) return ["Nothing found so far", `${isBackward ? "Older" : "Newer"} continues from here.`];
   if (offsets === 0) return ["This topic has no records", "Send one with odradek produce TOPIC or any producer. With Live on, it appears immediately."];
   return isFiltered ? ["No matches", "A record must match all of the filters."] : ["No records here", "Choose another start, or turn on Live to wait for new records."];
