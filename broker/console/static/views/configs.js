@@ -9,7 +9,7 @@ export function configTable(life, read, alter) {
   const table = new Table({
     label: "Configuration", life, short: true, fixed: true, key: (row) => row.name,
     columns: [
-      { key: "name", label: "Key", width: "minmax(0, 1.3fr)", wraps: true, cell: (row) => h("span", { class: isSet(row) ? "name" : "muted", title: row.about ?? row.name }, row.name) },
+      { key: "name", label: "Key", width: "minmax(0, 1.3fr)", wraps: true, cell: (row) => h("span", { class: isSet(row) ? "name" : "muted", title: row.about ?? row.name }, breakable(row.name)) },
       { key: "value", label: "Value", width: "minmax(0, 1fr)", phoneWidth: "minmax(0, 0.7fr)", wraps: true, cell: (row) => h("span", { class: "mono" }, row.sensitive ? "hidden" : (row.value ?? "")) },
       { key: "source", label: "Source", width: "minmax(0, 0.6fr)", phone: false, cell: (row) => (isSet(row) ? tag(row.source) : h("span", { class: "faint" }, row.source)) },
       ...(alter ? [{ key: "alter", label: "", width: "84px", num: true, cell: (row) => (row.read_only ? "" : h("button", { type: "button", class: "quiet", onclick: () => alter(row) }, "Change")) }] : []),
@@ -35,4 +35,6 @@ export function configTable(life, read, alter) {
   return { element, draw };
 }
 
+// A long key wraps after a dot.
+const breakable = (name) => name.split(/(?<=\.)/).map((part) => [part, h("wbr")]);
 const isSet = (row) => row.source !== "default";
