@@ -152,7 +152,7 @@ class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization
         self.awaits_metadata = False
         """It has just started, and knows too little of the other brokers to speak of them."""
         self.isolation = Isolation()
-        self.read_ahead = ReadAhead(1)
+        self.read_ahead = ReadAhead(1, self.isolation.awaits_roles)
         self.routes: Routes | None = None
         """The handler of Produce keeps them. Lock-free: replaced as a whole."""
         self.last_commits: Decisions | None = None

@@ -3,6 +3,9 @@
 The order of requests and responses is kept in `network/server/connections/flow.py`. At a bound the write is simply not
 passed, so its connection waits for the response, as it does in Kafka.
 
+Nothing is passed from the expiry of the broker's session until its new roles. The broker is likely to be demoted, and
+then refuses all the writes that it has appended. If it is elected again, it keeps them beside their retries.
+
 The default depth is 64 because librdkafka sends a request for each partition. On two slow cores, it cannot send 3,000
 records a second to 24 partitions at a depth of 16, and 32 leaves no margin.
 """
@@ -41,8 +44,9 @@ has_more: Final = attrgetter("request.link.ahead")
 class ReadAhead:
     """One broker's bounds. It is thread-safe."""
 
-    def __init__(self, depth: int) -> None:
+    def __init__(self, depth: int, awaits_roles: Callable[[], bool]) -> None:
         self.depth = depth
+        self._awaits_roles = awaits_roles
         self.memory = MemoryPool(MAX_BYTES)
 
     def pass_over(self, request: Request, terms: Terms) -> None:
@@ -78,6 +82,8 @@ class ReadAhead:
                 lasts.append((write, terms))
 
     def _reserve(self, request: Request, kept_bytes: int) -> Callable[[], None] | None:
-        """Returns what releases the memory, or None at the bound."""
+        """Returns what releases the memory, or None if the request may not be passed."""
+        if self._awaits_roles():
+            return None
         size = _REQUEST_BYTES + request.body_offset + kept_bytes
         return partial(self.memory.release, size) if self.memory.try_allocate(size) else None

@@ -68,7 +68,6 @@ from odradek.broker.replication.log_dirs.failure_queue import LogDirFailures
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher
 from odradek.broker.requests.gates.start import close_gate, open_gate
-from odradek.broker.requests.read_ahead import ReadAhead
 from odradek.broker.security.acl.plugins import may_decide_inline
 from odradek.broker.security.peers import PeerSecurity
 from odradek.broker.security.sasl.scram_credentials import ScramCredentials
@@ -231,7 +230,7 @@ class BrokerServer:
             )
         self.descriptors = DescriptorBudget(raise_descriptor_limit(), config)
         context.config, context.clock, context.chance, context.metrics = config, self.clock, self.chance, self.metrics
-        context.read_ahead = ReadAhead(config.get_int("odradek.max.in.flight.writes.per.connection"))
+        context.read_ahead.depth = config.get_int("odradek.max.in.flight.writes.per.connection")
         context.client_faults, context.loopback_hint = News(self.clock), LoopbackHint(config)
         context.workers = Workers(self.metrics, after_step=context.action_queue.run)
         context.telemetry = make_telemetry(context)

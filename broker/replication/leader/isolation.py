@@ -198,6 +198,10 @@ class Isolation:
         if not self._misses_a_sign():
             self.review()
 
+    def awaits_roles(self) -> bool:
+        """Whether its session has expired, and the controller has yet to give roles to a later one."""
+        return self._expired_epoch is not None
+
     def awaits_isr(self, partition: Partition) -> bool:
         """Whether a write with `acks=1` must wait for the ISR, because a follower can be elected at any moment."""
         return self._expired_epoch is not None and len(partition.isr_state.isr) > 1

@@ -191,3 +191,20 @@ def test_a_handler_that_fails_after_its_first_response_leaves_no_successor_waiti
     assert (produced(client), client.end.closed) == ((E.NONE, 1), True)
     assert broker.context.read_ahead.memory.used == used
     assert "a bug" in caplog.text
+
+
+@pytest.mark.parametrize("is_commit", [False, True])
+def test_nothing_is_read_ahead_from_the_expiry_of_the_session_until_the_new_roles(broker, topic, is_commit):
+    """A demotion would refuse the appended writes, and a later election would keep them beside their retries."""
+    client, isolation, written = broker.client(), broker.context.isolation, OFFSETS_TOPIC if is_commit else topic
+    start = broker.partition(written).log.log_end_offset
+    isolation.note_expiry(broker.context.broker_epoch)
+    try:
+        for offset in range(4):
+            commit(client, topic, topic, offset) if is_commit else produce(client, topic, acks=-1)
+        assert appended(broker, client, written) == start
+    finally:
+        isolation.note_roles(broker.context.broker_epoch + 1)
+    follow(broker, written, start + 1)
+    assert appended(broker, client, written) == start + 3
+    follow(broker, written, start + 4)
