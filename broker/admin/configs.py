@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from odradek.broker.config.dynamic.checks import CheckListener, validate_default, validate_own
+from odradek.broker.config.dynamic.checks import Trials, validate_default, validate_own
 from odradek.broker.config.group_config import group_warnings, validate_group_overrides
 from odradek.broker.config.kafka4 import NEEDS_KAFKA4, never
 from odradek.broker.config.keys.broker import BROKER_KEYS
@@ -56,14 +56,14 @@ class ConfigAdmin:
         passwords: StoredPasswords,
         zk: ZkClient,
         admin: AdminZkClient,
-        check_listener: CheckListener,
+        trials: Trials,
         has_kafka4: Callable[[], bool] = never,
         has_tiering: Callable[[], bool] = never,
     ) -> None:
         self._has_tiering = has_tiering
         self._has_kafka4 = has_kafka4
         self._config = config
-        self._check_listener = check_listener
+        self._trials = trials
         self._passwords = passwords
         self._zk = zk
         self._admin = admin
@@ -232,7 +232,7 @@ class ConfigAdmin:
             )
         try:
             if name:
-                validate_own(self.stored(BROKER_RESOURCE, name), overrides, self._config, self._check_listener)
+                validate_own(self.stored(BROKER_RESOURCE, name), overrides, self._config, self._trials)
             else:
                 validate_default(overrides, self._config)
             stored = {} if validate_only else self._passwords.encoded(overrides, per_broker=bool(name))

@@ -19,6 +19,7 @@ from odradek.broker.assembly.stopping import Started
 from odradek.broker.assembly.telemetry import expire_subscription_changes, listen_for_subscriptions
 from odradek.broker.cluster.controller_channel import ControllerChannel
 from odradek.broker.config.dynamic.change_listener import ConfigListener, DynamicBrokerConfig
+from odradek.broker.config.dynamic.checks import Trials
 from odradek.broker.config.dynamic.stored_passwords import PasswordRotation, StoredPasswords
 from odradek.broker.config.dynamic.view import ConfigView
 from odradek.broker.config.share_settings import ShareGroupSettings
@@ -50,9 +51,8 @@ def start_administration(
     started.add("topic administration", topics.shutdown)
     topics.defaults.start(scheduler)
     creation = AutoTopicCreation(config, topics, context.clock, lambda: context.is_controller)
-    configs = ConfigAdmin(
-        config, passwords, zk, zk_admin, ListenerTrial(security), context.has_kafka4, context.has_tiering
-    )
+    trials = Trials(ListenerTrial(security), security.lockouts.check)
+    configs = ConfigAdmin(config, passwords, zk, zk_admin, trials, context.has_kafka4, context.has_tiering)
     own, edit = f"brokers/{config.broker_id}", zk_admin.edit_configs()
     PasswordRotation(passwords, partial(edit.config, own), partial(edit.change_configs, own), scheduler).start()
     view = ConfigView(config, context.has_kafka4)

@@ -17,6 +17,7 @@ from odradek.broker.security.acl.plugins import OwnAuthorizer, make_authorizer
 from odradek.broker.security.certificate_watch import CHECK_DELAY_MS, CHECK_MS, CertificateWatch
 from odradek.broker.security.delegation_tokens import TokenManager
 from odradek.broker.security.listeners import ListenerSecurity
+from odradek.broker.security.lockouts import Lockouts
 from odradek.broker.security.sasl.jaas_sources import JaasSources
 from odradek.broker.security.sasl.jwks import KeySet, fetch
 from odradek.broker.security.sasl.listeners import KEYS_URL, SaslListeners
@@ -46,11 +47,15 @@ def secure_listeners(
     context: BrokerContext, scheduler: Scheduler, credentials: ScramCredentials, dynamic: DynamicBrokerConfig
 ) -> ListenerSecurity:
     """Builds TLS and SASL for the listeners. Every change of the broker's dynamic configs reloads them."""
-    security = ListenerSecurity(context.config, _make_sasl(context, scheduler, credentials))
+    sasl = _make_sasl(context, scheduler, credentials)
+    lockouts = Lockouts(context.config, sasl, context.peer_security, context.zk, context.clock)
+    lockouts.record()
+    security = ListenerSecurity(context.config, sasl, lockouts)
     watch = CertificateWatch(security, context.clock, context.metrics)
     security.on_tls = watch.check  # loading a key store can outlast the delay below
     scheduler.schedule("certificate-expiry", watch.check, CHECK_DELAY_MS, CHECK_MS)
     dynamic.on_every_change += [security.reload, context.peer_security.reload, watch.check]
+    dynamic.on_every_change += [partial(sasl.plain_users.reload, sasl.jaas), lockouts.record]
     return security
 
 

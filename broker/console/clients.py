@@ -77,7 +77,7 @@ class Clients:
         found = {}
         for mechanism in mechanisms:
             make = client_mechanism(mechanism, {"username": name, "password": password}, self._clock)
-            credential = Credential(mechanism, endpoint.listener_name if mechanism == plain.NAME else name)
+            credential = Credential(mechanism, name, endpoint.listener_name if mechanism == plain.NAME else "")
             found[credential] = self._client(endpoint, chain([*tls, login_wrapper(make, CLIENT_ID, self._clock)]))
         return found
 

@@ -86,7 +86,7 @@ class Sessions:
         """End the sessions that logged in with it. Called on any thread."""
         with self._lock:
             for session in self._sessions.values():
-                if session.credential == credential:
+                if credential.covers(session.credential):
                     session.is_revoked = True
 
     def close(self) -> None:

@@ -32,6 +32,7 @@ from odradek.network.tls.stores import TlsConfigError
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
     from odradek.broker.config.listeners import Endpoint
+    from odradek.broker.security.lockouts import Lockouts
     from odradek.broker.security.sasl.listeners import SaslListeners
     from odradek.network.server.connections.authenticator import AuthenticatorFactory
 
@@ -103,9 +104,10 @@ class ListenerTls:
 class ListenerSecurity:
     """Makes the factories of each listener."""
 
-    def __init__(self, config: KafkaConfig, sasl: SaslListeners) -> None:
+    def __init__(self, config: KafkaConfig, sasl: SaslListeners, lockouts: Lockouts) -> None:
         self._config = config
         self._sasl = sasl
+        self.lockouts = lockouts
         self.tls: dict[str, ListenerTls] = {}
         """By the name of the listener."""
         self.on_tls: Callable[[], None] = lambda: None

@@ -45,14 +45,17 @@ class PeerSecurity:
         self._config = config
         self._logins = PeerLogins(config, clock)
 
-    def wrapper(self, listener: str) -> SocketWrapper | None:
-        """For connections to that listener of any broker; None where the plain socket is used."""
+    def wrapper(self, listener: str, login: SocketWrapper | None = None) -> SocketWrapper | None:
+        """Secures connections to that listener of any broker, with `login` in place of this broker's own.
+
+        Returns None where the plain socket is used.
+        """
         wrappers: list[SocketWrapper] = []
         protocol = self._config.protocol_map[listener]
         if protocol in TLS_PROTOCOLS:
             wrappers.append(tls_wrapper(PeerTls(self._config, listener).context))
         if protocol.startswith("SASL_"):
-            wrappers.append(self._logins.wrapper(listener))
+            wrappers.append(login or self._logins.wrapper(listener))
         return chain(wrappers)
 
     def reload(self) -> None:

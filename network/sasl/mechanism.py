@@ -21,11 +21,17 @@ class SaslError(Exception):
 
 
 class Credential(NamedTuple):
-    """Names what a login rests on: a SCRAM mechanism and a user, `TOKEN` and a token's id, or PLAIN and a listener,
-    whose users are replaced only together."""
+    """Names what a login rests on: a mechanism and a user, or `TOKEN` and a token's id."""
 
     kind: str
-    name: str
+    name: str | None
+    """None stands for all users of a listener that is removed."""
+    listener: str = ""
+    """Only PLAIN users belong to one."""
+
+    def covers(self, other: Credential | None) -> bool:
+        """Whether the deletion of this credential ends a login with the other."""
+        return other is not None and self in (other, other._replace(name=None))
 
 
 class ServerMechanism(Protocol):

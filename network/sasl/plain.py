@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from odradek.network.sasl.mechanism import SaslAuthenticationError, ServerMechanism, same_secret
+from odradek.network.sasl.mechanism import Credential, SaslAuthenticationError, ServerMechanism, same_secret
 
 NAME = "PLAIN"
 _USER_OPTION = "user_"
@@ -17,8 +17,9 @@ CheckPassword = Callable[[str, str], bool]
 class PlainServer(ServerMechanism):
     """`authorization id NUL user NUL password`; the authorization id is empty or the user."""
 
-    def __init__(self, check: CheckPassword) -> None:
+    def __init__(self, check: CheckPassword, listener: str = "") -> None:
         self._check = check
+        self._listener = listener
 
     def evaluate(self, response: bytes) -> bytes:
         parts = response.decode("utf-8", "replace").split("\0", _PARTS)
@@ -40,7 +41,7 @@ class PlainServer(ServerMechanism):
             raise SaslAuthenticationError(
                 "Authentication failed: Client requested an authorization id that is different from username"
             )
-        self.authorization_id = user
+        self.authorization_id, self.credential = user, Credential(NAME, user, self._listener)
         self.complete = True
         return b""
 
@@ -65,14 +66,14 @@ class JaasPasswords:
     """Users and passwords from `user_NAME="PASSWORD"` options of a login module."""
 
     def __init__(self, options: Mapping[str, str]) -> None:
-        self._passwords = {
+        self.passwords = {
             name.removeprefix(_USER_OPTION): value.encode()
             for name, value in options.items()
             if name.startswith(_USER_OPTION)
         }
 
     def __call__(self, user: str, password: str) -> bool:
-        expected = self._passwords.get(user)
+        expected = self.passwords.get(user)
         # An unknown user costs a comparison, too.
         given = password.encode()
         return same_secret(given, given[:-1] + b"\0" if expected is None else expected) and expected is not None

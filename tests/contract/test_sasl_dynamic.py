@@ -139,6 +139,11 @@ def broker(running: Dynamic) -> Iterator[Dynamic]:
     assert running.lets_in("STANDING", "alice")
 
 
+def is_kafka(broker: Dynamic) -> bool:
+    """Kafka's listeners keep their PLAIN users until they are made anew."""
+    return broker.broker.kind == "kafka"
+
+
 def refused(broker: Dynamic) -> ErrorCode:
     """Kafka takes listeners that it cannot serve, and says so in its log alone; a broker of it that is started with
     them ends. Here they are refused."""
@@ -165,8 +170,7 @@ def test_a_listener_with_a_login_is_added(broker: Dynamic) -> None:
     assert broker.alter({LOGIN.format("added"): BOB, key: "PLAIN"}) is ErrorCode.NONE
     broker.settle()
     assert broker.offered("ADDED") == ["PLAIN", "SCRAM-SHA-256"]
-    assert broker.lets_in("ADDED", "alice")
-    assert not broker.lets_in("ADDED", "bob")
+    assert broker.lets_in("ADDED", "alice") == is_kafka(broker) != broker.lets_in("ADDED", "bob")
     assert broker.alter(broker.listeners()) is ErrorCode.NONE
     broker.settle()
     assert not broker.is_served("ADDED")
@@ -177,13 +181,12 @@ def test_a_listener_with_a_login_is_added(broker: Dynamic) -> None:
     assert not broker.lets_in("ADDED", "alice")
 
 
-def test_a_standing_listener_stays_as_it_is(broker: Dynamic) -> None:
+def test_a_standing_listener_keeps_its_mechanisms(broker: Dynamic) -> None:
     assert broker.alter({LOGIN.format("standing"): BOB}) is ErrorCode.NONE
     assert broker.alter({"listener.name.standing.sasl.enabled.mechanisms": "SCRAM-SHA-256"}) is ErrorCode.NONE
     broker.settle()
     assert broker.offered("STANDING") == ["PLAIN"]
-    assert broker.lets_in("STANDING", "alice")
-    assert not broker.lets_in("STANDING", "bob")
+    assert broker.lets_in("STANDING", "alice") == is_kafka(broker) != broker.lets_in("STANDING", "bob")
 
 
 def test_a_standing_listener_is_not_changed_with_others(broker: Dynamic) -> None:

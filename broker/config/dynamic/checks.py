@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.broker.config.cross_checks import synonym_ms
 from odradek.broker.config.honoured import (
@@ -44,6 +44,15 @@ CheckListener = Callable[[Endpoint, Levels, bool], None]
 """Whether a listener could be added with these values, and, if asked to, whether its port can be had. Raises
 `ConfigError`."""
 
+
+class Trials(NamedTuple):
+    """The checks that need more than the values. Each raises `ConfigError`."""
+
+    listener: CheckListener
+    logins: Callable[[Levels, Collection[str]], None]
+    """Whether these listeners, which are served already, can take their PLAIN users and logins from the values."""
+
+
 _THREAD_COUNTS = (
     "num.network.threads",
     "num.io.threads",
@@ -60,17 +69,18 @@ _HANDLERS = ("sasl.client.callback.handler.class", LOGIN_HANDLER, "sasl.server.c
 _URLS = ("sasl.oauthbearer.jwks.endpoint.url", TOKEN_URL)
 
 
-def validate_own(
-    before: Mapping[str, str], overrides: Mapping[str, str], config: KafkaConfig, check_listener: CheckListener
-) -> None:
+def validate_own(before: Mapping[str, str], overrides: Mapping[str, str], config: KafkaConfig, trials: Trials) -> None:
     """Check all dynamic overrides of this broker, which shall take the place of `before`. Raises `ConfigError`."""
     own = _checked(overrides, per_broker=True)
     _check_reach(overrides, config)
     values = config.merged(overrides, config.dynamic_default)
-    _check_listeners(before, overrides, values, config, check_listener)
+    _check_listeners(before, overrides, values, config, trials.listener)
     _check_tls(overrides, values, config)
     _check_peers(before, overrides, values, config)
     _check_values(values, own, config)
+    if any(plain_name(name).startswith("sasl.") for name, _ in before.items() ^ overrides.items()):
+        staying = config.with_listeners(_of_listeners(overrides)).listeners
+        trials.logins(Proposed(config, overrides, values), [each.listener_name for each in staying])
 
 
 def validate_default(overrides: Mapping[str, str], config: KafkaConfig) -> None:

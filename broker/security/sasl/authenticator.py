@@ -135,7 +135,8 @@ class SaslAuthenticator:
         return True
 
     def uses(self, credential: Credential) -> bool:
-        return credential in (self._credential, self._mechanism and self._mechanism.credential)
+        attempted = None if self._mechanism is None else self._mechanism.credential
+        return any(map(credential.covers, (self._credential, attempted)))
 
     # -- requests ------------------------------------------------------------------------------------------------
 

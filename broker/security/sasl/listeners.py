@@ -29,6 +29,7 @@ from odradek.broker.security.sasl.authenticator import (
 )
 from odradek.broker.security.sasl.jaas_sources import JaasSources, own_text
 from odradek.broker.security.sasl.kerberos_rules import RULES, PrincipalRules, own_authorization
+from odradek.broker.security.sasl.plain_users import PlainUsers
 from odradek.broker.security.sasl.signed_tokens import SignedTokens
 from odradek.network.client.mechanisms import SERVED
 from odradek.network.inputs.plugins import load_class
@@ -39,7 +40,7 @@ from odradek.network.sasl.kerberos import SERVICE_NAME, KerberosLogin, default_r
 from odradek.network.sasl.mechanism import Credential, ServerMechanism
 from odradek.network.sasl.nonces import new_nonce
 from odradek.network.sasl.oauthbearer import OAuthBearerServer, OAuthToken, any_extensions
-from odradek.network.sasl.plain import JaasPasswords, PlainServer
+from odradek.network.sasl.plain import PlainServer
 from odradek.network.sasl.scram import FindToken, ScramServer
 from odradek.network.sasl.scram_credential import MECHANISMS
 from odradek.network.sasl.unsecured_token import UnsecuredValidator
@@ -94,8 +95,8 @@ class SaslListeners:
         self._find_token = find_token
         self._answer_versions = answer_versions
         self._signed_tokens = signed_tokens
-        self._revoke = revoke
-        self._jaas = JaasSources(config)
+        self.plain_users = PlainUsers(revoke)
+        self.jaas = JaasSources(config)
         self._is_trial = False
         self._signed: dict[str, SignedTokens] = {}
         """Those that are kept fresh, by their listeners."""
@@ -106,13 +107,13 @@ class SaslListeners:
         trial = SaslListeners(
             proposed, self._clock, self._credentials, self._find_token, self._answer_versions, self._signed_tokens
         )
-        trial._jaas = self._jaas.over(proposed)
+        trial.jaas = self.jaas.over(proposed)
         trial._is_trial = True
         trial.settings(listener)
 
     def forget(self, listener: str) -> None:
         """The listener is served no more, and its PLAIN users are gone."""
-        self._revoke(Credential(plain.NAME, listener))
+        self.plain_users.forget(listener)
         signed = self._signed.pop(listener, None)
         if signed is not None:
             signed.stop()
@@ -151,7 +152,7 @@ class SaslListeners:
         )
 
     def _make(self, listener: str, mechanism: str) -> Make:
-        options = self._jaas.options(listener, mechanism)
+        options = self.jaas.options(listener, mechanism)
         handler = own_text(self._config, listener, mechanism, HANDLER)
         if mechanism == oauthbearer.NAME:
             return self._oauthbearer(listener, options, handler)
@@ -159,9 +160,9 @@ class SaslListeners:
         if mechanism == gssapi_exchange.NAME:
             return self._gssapi(listener, options, own)
         if mechanism == plain.NAME:
-            check = JaasPasswords(options) if own is None else own.authenticate
+            check = self.plain_users.serve(listener, options) if own is None else own.authenticate
             # An answer that only counts as true, such as an awaitable, is a mistake, and lets nobody in.
-            return lambda: PlainServer(lambda user, password: check(user, password) is True)
+            return lambda: PlainServer(lambda user, password: check(user, password) is True, listener)
         return self._scram(mechanism, own)
 
     def _gssapi(self, listener: str, options: Mapping[str, str], own: Any) -> Make:

@@ -27,6 +27,8 @@ if TYPE_CHECKING:
     from odradek.timer.clock import Clock
 
 
+_DELETING_USERS = ApiKey.ALTER_USER_SCRAM_CREDENTIALS, ApiKey.ALTER_CONFIGS, ApiKey.INCREMENTAL_ALTER_CONFIGS
+
 logger = logging.getLogger("network.server.connection_table")
 
 Ready = Callable[[ServerConnection], None]
@@ -233,7 +235,7 @@ class ConnectionTable:
         for connection in list(self._connections):
             if connection.authenticator is None or not connection.authenticator.uses(credential):
                 continue
-            if [each.header.api_key for each in connection.flow.owed] == [ApiKey.ALTER_USER_SCRAM_CREDENTIALS]:
+            if len(owed := connection.flow.owed) == 1 and owed[0].header.api_key in _DELETING_USERS:
                 connection.flow.pause(CLOSING)
                 self.stop_reading(connection)
             else:

@@ -3,7 +3,7 @@
 import pytest
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from odradek.broker.config.dynamic.checks import validate_own
+from odradek.broker.config.dynamic.checks import Trials, validate_own
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.config.self_handshake import check_at_start
@@ -93,7 +93,7 @@ def test_what_depends_on_other_brokers_is_refused_only_if_it_cannot_work(
 
 
 def update(config, before, after):
-    validate_own(before, after, config, lambda *_: None)
+    validate_own(before, after, config, Trials(lambda *_: None, lambda *_: None))
 
 
 @pytest.mark.parametrize("prefix", ["", "listener.name.in."])

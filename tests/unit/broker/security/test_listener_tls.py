@@ -37,7 +37,7 @@ class Listener:
 
 
 def test_a_listener_whose_files_nobody_foresaw_keeps_no_other_from_its_keys(caplog: pytest.LogCaptureFixture) -> None:
-    security = ListenerSecurity(cast(Any, None), cast(Any, None))
+    security = ListenerSecurity(cast(Any, None), cast(Any, None), cast(Any, None))
     odd, good = Listener(RuntimeError("a kind of file that the library does not know")), Listener()
     security.tls = cast(Any, {"ODD": odd, "GOOD": good})
     security.reload()
@@ -47,7 +47,7 @@ def test_a_listener_whose_files_nobody_foresaw_keeps_no_other_from_its_keys(capl
 
 def test_java_s_switch_for_revoked_certificates_is_no_empty_promise(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KAFKA_OPTS", "-Xmx1g -Dcom.sun.net.ssl.checkRevocation=true")
-    security = ListenerSecurity(cast(Any, None), cast(Any, None))
+    security = ListenerSecurity(cast(Any, None), cast(Any, None), cast(Any, None))
     with pytest.raises(ConfigError, match="checkRevocation=true, but certificate revocation checks are not"):
         security.transport(Endpoint("L", "SSL", "h", 1))
     security.transport(Endpoint("L", "PLAINTEXT", "h", 1))
@@ -66,7 +66,7 @@ class Certificate:
 def test_the_end_of_a_certificate_is_told_ahead(caplog: pytest.LogCaptureFixture) -> None:
     """As long as the listener is there, and from when it comes."""
     clock, metrics = ManualClock(), MetricsRegistry()
-    security = ListenerSecurity(cast(Any, None), cast(Any, Forgetful()))
+    security = ListenerSecurity(cast(Any, None), cast(Any, Forgetful()), cast(Any, None))
     began_days = clock.wall_ms() / 1000 / DAY_S
     security.tls = cast(Any, {"OUT": Certificate(began_days + 40)})
     watch = CertificateWatch(security, clock, metrics)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from odradek.broker.config.dynamic.checks import validate_own
+from odradek.broker.config.dynamic.checks import Trials, validate_own
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys.definition import ConfigError
 
@@ -18,7 +18,7 @@ BUILT_IN = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCal
 
 
 def check(name: str, text: str) -> None:
-    validate_own({}, {name: text}, KafkaConfig(FILE), lambda endpoint, values, with_port: None)
+    validate_own({}, {name: text}, KafkaConfig(FILE), Trials(lambda *_: None, lambda *_: None))
 
 
 @pytest.mark.parametrize(

@@ -196,7 +196,7 @@ def proposed(config: KafkaConfig, dynamic: dict[str, str]) -> Proposed:
 def test_a_listener_is_tried_with_values_that_do_not_hold_yet() -> None:
     """Of what it would be made of nothing is made: this handler cannot be without its options."""
     config = KafkaConfig({**BASE, "sasl.enabled.mechanisms": "SCRAM-SHA-256"})
-    security = ListenerSecurity(config, listeners({}))
+    security = ListenerSecurity(config, listeners({}), None)
     (endpoint,) = (each for each in config.listeners if each.listener_name == "OUT")
     trial = ListenerTrial(security)
     dynamic = {
