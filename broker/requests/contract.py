@@ -7,7 +7,7 @@ It gets requests of its API, at most one of each connection, and a budget. The e
 |------------|-------------------------|--------------------------------------------------------------|
 | Done       | Nothing about it        | It has its response, or a purgatory will give that           |
 | Wait       | `(request, cause)`      | It is parked, and then returns to the loop or pool it was in |
-| Too costly | `(request, TOO_COSTLY)` | It goes to the pool                                          |
+| Too costly | `(request, TOO_COSTLY)` | It goes to the pool, or from there is refused                |
 
 A request that is not done has had no effect. Its handler keeps what it has parsed and checked in `Request.parsed`.
 """
@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from odradek.log.records.budget import UNLIMITED
 from odradek.log.records.compression.codecs import DECOMPRESSION_LIMIT
 from odradek.log.records.compression.expansion import QUICK_LIMIT
+from odradek.network.protocol.codec.bounded import MAX_ENTRIES
 
 if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
@@ -80,8 +81,10 @@ LOOP: Final = Budget(
     share_bytes=16 << 10,
     share_partitions=200,
 )
-POOL: Final = Budget(may_block=True, turn_rebuilt_bytes=32 << 10)
-"""Nothing is too costly for the pool. Records beyond its one limit wait for the conversion process."""
+POOL: Final = Budget(
+    may_block=True, produce_entries=MAX_ENTRIES, turn_rebuilt_bytes=32 << 10, fetch_partitions=MAX_ENTRIES // 2
+)
+"""Only too many entries are too costly for the pool. Records beyond its limit wait for the conversion process."""
 
 QUICK_BYTES: Final = 64 << 10
 """The event loop runs a request of another API only up to this size, which is decoded in some milliseconds."""

@@ -19,7 +19,7 @@ from typing import Any
 from odradek.broker.config.kafka4 import NEEDS_KAFKA4
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import LOOP, POOL, TOO_COSTLY, Budget
-from odradek.broker.requests.failures import fail_call, park_or_fail, refuse_malformed
+from odradek.broker.requests.failures import TOO_MANY_ENTRIES, fail_call, park_or_fail, refuse, refuse_malformed
 from odradek.broker.requests.gates import isolation, start
 from odradek.broker.requests.gates.broker_requests import is_from_broker
 from odradek.broker.requests.gates.busy_groups import GATED, GroupGate
@@ -66,7 +66,8 @@ class Dispatcher:
     def handle(self, request: Request) -> None:
         """Answer one request, or hand it to something that will."""
         request.handler = self.handle  # whatever stands before the dispatcher sees a request once
-        self._dispatch(POOL, [request])
+        if self._dispatch(POOL, [request]):
+            refuse(request, TOO_MANY_ENTRIES)
 
     def _dispatch(self, budget: Budget, requests: list[Request]) -> list[Request]:
         """Serve requests of one API. Returns those that are too costly for the budget."""

@@ -10,11 +10,14 @@ from odradek.broker.cluster.zookeeper_errors import client_error_of
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.requests.registry import HANDLERS, ApiHandler, Call, RefusedError
-from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
+from odradek.network.protocol.codec.bounded import MAX_ENTRIES
+from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError, TooManyEntriesError
 from odradek.network.server.requests.refusal import refusal
 from odradek.network.server.requests.request import Request
 
 logger = logging.getLogger("broker.requests.dispatcher")
+
+TOO_MANY_ENTRIES = f"has more than {MAX_ENTRIES:,} entries, such as topics and partitions; split it"
 
 
 def refuse(request: Request, reason: str) -> None:
@@ -24,7 +27,7 @@ def refuse(request: Request, reason: str) -> None:
 
 
 def refuse_malformed(request: Request, error: ProtocolError) -> None:
-    refuse(request, f"has a malformed body: {error}")
+    refuse(request, TOO_MANY_ENTRIES if isinstance(error, TooManyEntriesError) else f"has a malformed body: {error}")
 
 
 def fail_call(call: Call[Any], error: BaseException, handler: ApiHandler | None = None) -> None:

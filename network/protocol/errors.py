@@ -193,8 +193,11 @@ class ProtocolError(Exception):
     """Bytes that are no valid message, or a message that has no encoding in the version asked for."""
 
 
-class TooManyEntriesError(Exception):
+class TooManyEntriesError(ProtocolError):
     """A message has more elements of arrays and tagged fields than its reader is willing to decode."""
+
+    def __str__(self) -> str:
+        return "it has too many entries"
 
 
 def error_of(error: BaseException) -> tuple[ErrorCode, str | None]:

@@ -12,7 +12,13 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.codec.encoding import gather
-from odradek.network.protocol.codec.primitives import as_buffer, decode_unknown_tags, encode_tags, records_size
+from odradek.network.protocol.codec.primitives import (
+    as_buffer,
+    decode_unknown_tags,
+    encode_tags,
+    records_size,
+    skip_tags,
+)
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.fields import NEVER, Buffer
 from odradek.network.protocol.message import Message, Response
@@ -26,6 +32,8 @@ _CORRELATION: Final = struct.Struct(">i").unpack_from
 _FRAME_0: Final = struct.Struct(">ii").pack  # size, correlation id
 _FRAME_1: Final = struct.Struct(">iix").pack  # and an empty tagged-field section
 
+_MAX_TAGS = 1_000
+"""Of a request's header, which an event loop decodes. Kafka defines none."""
 _SHOWN_CLIENT_ID: Final = 255
 
 _CONTROLLED_SHUTDOWN: Final = int(ApiKey.CONTROLLED_SHUTDOWN)
@@ -99,6 +107,7 @@ def decode_request_header(frame: Buffer) -> tuple[RequestHeader, int]:
     if frame[position] == 0:
         return RequestHeader(key, version, correlation_id, client_id), position + 1
     try:
+        skip_tags(frame, position + 1, frame[position], size, _MAX_TAGS)
         tags, position = decode_unknown_tags(frame, position + 1, frame[position], size)
     except IndexError:
         raise ProtocolError("the request header ends too early") from None

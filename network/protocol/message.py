@@ -14,6 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeAlias, TypeVar, cast, dataclass_transform
 
 from odradek.network.protocol.codec import rows
+from odradek.network.protocol.codec.bounded import MAX_ENTRIES, compile_bounded
 from odradek.network.protocol.codec.decoding import Decoder, compile_decoder
 from odradek.network.protocol.codec.diagnosis import explain
 from odradek.network.protocol.codec.encoding import Encoder, compile_encoder, joined
@@ -157,6 +158,7 @@ class Message(Struct):
     """By version, for a response: `(correlation id, row) -> the whole frame as a gather list`."""
 
     _decoders: ClassVar[dict[int, Decoder]]
+    _bounded_decoders: ClassVar[dict[int, Decoder]]
     _encoders: ClassVar[dict[int, Encoder]]
 
     def __init_subclass__(
@@ -167,6 +169,7 @@ class Message(Struct):
         cls.MIN_VERSION, cls.MAX_VERSION = versions
         cls.FLEXIBLE_VERSION = flexible
         cls._decoders = _ByVersion(cls, compile_decoder)
+        cls._bounded_decoders = _ByVersion(cls, compile_bounded)
         cls._encoders = _ByVersion(cls, compile_encoder)
         cls.decode_rows = _ByVersion(cls, rows.compile_decoder)
         cls.encode_rows = _ByVersion(cls, rows.compile_encoder)
@@ -186,9 +189,13 @@ class Message(Struct):
 
     @classmethod
     def decode_from(cls, data: Buffer, offset: int, version: int) -> tuple[Self, int]:
-        """Decode at `offset`; returns the message and where it ends. Raises ProtocolError."""
+        """Decode what a client has sent, at `offset`; returns the message and where it ends.
+
+        Raises ProtocolError, which is a TooManyEntriesError beyond the limit of `codec.bounded`.
+        """
+        size = len(data)
         try:
-            return cls._decoders[version](data, offset, len(data))
+            return (cls._decoders if size <= MAX_ENTRIES else cls._bounded_decoders)[version](data, offset, size)
         except BAD_BYTES as error:
             raise malformed(cls.__name__, version, error) from error
 

@@ -16,6 +16,7 @@ from odradek.broker.requests.kept.decisions import Decision, Decisions
 from odradek.broker.requests.registry import Call
 from odradek.log.config import MAX_INT64
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.codec.bounded import MAX_ENTRIES
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.offset_commit import OffsetCommitRequest
 from odradek.network.protocol.uuids import ZERO_UUID
@@ -71,7 +72,7 @@ def row_of(request: Request) -> tuple[Any, ...]:
     """The request's fields, which are decoded once. Raises ProtocolError."""
     if request.parsed is None:
         decode = OffsetCommitRequest.decode_rows[request.header.api_version]
-        request.parsed = decode(request.frame, request.body_offset, request.size)
+        request.parsed = decode(request.frame, request.body_offset, MAX_ENTRIES)
     row: tuple[Any, ...] = request.parsed
     return row
 

@@ -26,7 +26,7 @@ from odradek.network.protocol.codec.codegen import (
     tagged,
     uses_records,
 )
-from odradek.network.protocol.errors import ProtocolError
+from odradek.network.protocol.errors import ProtocolError, TooManyEntriesError
 from odradek.network.protocol.fields import FIXED_FORMATS, UNSET, Field, MessageSchema, Schema
 
 Decoder: TypeAlias = Callable[[Any, int, int], tuple[Any, int]]
@@ -38,12 +38,13 @@ COPY_BELOW: Final = 8192
 view. The records themselves are views of the original in any case."""
 
 
-def compile_decoder(message: type[MessageSchema], version: int) -> Decoder:
-    """A function `(data, position, end) -> (message, position after it)`."""
+def compile_decoder(message: type[MessageSchema], version: int, form: type[DecoderSource] | None = None) -> Decoder:
+    """Compiles a function `(data, position, end) -> (message, position after it)`, by `DecoderSource` or `form`."""
+    form = form or DecoderSource
     if not uses_records(message, version):
-        return DecoderSource(message, version).build("if type(data) is not bytes: data = bytes(data)")
-    large = DecoderSource(message, version, views=True)
-    small = DecoderSource(message, version)
+        return form(message, version).build("if type(data) is not bytes: data = bytes(data)")
+    large = form(message, version, views=True)
+    small = form(message, version)
     small.env["large"] = large.build("view = data")
     return small.build(
         "view = data if type(data) is memoryview else memoryview(data)",
@@ -67,7 +68,9 @@ class DecoderSource(Source):
             unknown=primitives.decode_unknown_tags,
             tag_header=primitives.tag_header,
             numbers=primitives.decode_numbers,
+            skip_tags=primitives.skip_tags,
             ProtocolError=ProtocolError,
+            TooManyEntriesError=TooManyEntriesError,
         )
 
     def build(self, *opening: str) -> Decoder:
@@ -95,8 +98,13 @@ class DecoderSource(Source):
     def text(self, encoded: str) -> str:
         return f"str({encoded}, 'utf-8')" if self.views else f"{encoded}.decode()"
 
-    def count_entries(self, count: str) -> None:
-        """So many elements or tagged fields follow. Objects have no bound but the size of the frame."""
+    def count_entries(self, count: str, path: str) -> None:
+        """So many elements or tagged fields of `path` follow. This form has no bound but the size of the frame."""
+
+    def spend(self, left: str, count: str) -> None:
+        """Take `count` entries from the variable `left`, for a form that has a bound."""
+        with self.block(f"if ({left} := {left} - {count}) < 0:"):
+            self.emit("raise TooManyEntriesError")
 
     def unknown_tag(self, var: str, tag: str, stop: str) -> None:
         with self.block(f"if {var}.unknown_tags is None:"):
@@ -160,7 +168,7 @@ class DecoderSource(Source):
         with self.block(f"if {count} > 127:"):
             self.emit(f"{count}, p = finish(data, p, {count})")
         with self.times(count):
-            self.count_entries("1")  # one by one, because their count has not been compared with the frame
+            self.count_entries("1", path)  # one by one, because their count has not been compared with the frame
             self.emit(f"{tag}, p, {stop} = tag_header(data, p, end)")
             word = "if"
             for field in known:
@@ -271,7 +279,7 @@ class DecoderSource(Source):
         needed = count if smallest == 1 else f"{count} * {smallest}"
         with self.block(f"if {needed} > end - p:"):
             self.emit(f"raise too_long({path!r}, {count}, end - p)")
-        self.count_entries(count)
+        self.count_entries(count, path)
         letter = FIXED_FORMATS.get(element.kind)
         if letter is not None and letter != "16s":
             readers = self.constant("numbers", primitives.NUMBER_READERS[letter])

@@ -22,7 +22,6 @@ from odradek.network.protocol.codec import primitives
 from odradek.network.protocol.codec.codegen import Source, literal, present, tagged, uses_records
 from odradek.network.protocol.codec.decoding import DecoderSource
 from odradek.network.protocol.codec.encoding import EncoderSource, gather, joined
-from odradek.network.protocol.errors import TooManyEntriesError
 from odradek.network.protocol.fields import FIXED_FORMATS, UNSET, Buffer, Field, MessageSchema, Schema
 
 Row: TypeAlias = tuple[Any, ...]
@@ -52,7 +51,6 @@ class PartlyEncoded(list[Row | bytes]):
 def compile_decoder(message: type[MessageSchema], version: int, is_whole: bool = False) -> Decoder:
     """Bytes after the message are ignored, unless it must be the whole of the data."""
     source = _RowDecoder(message, version, views=True)
-    source.env.update(TooManyEntriesError=TooManyEntriesError, skip_tags=primitives.skip_tags)
     source.emit("view = data; end = len(data)")
     with source.reporting(primitives.BAD_BYTES, primitives.malformed):
         row = source.struct(message, message.__name__)
@@ -136,9 +134,8 @@ class _RowDecoder(_RowSource, DecoderSource):
     def text(self, encoded: str) -> str:
         return f"{encoded}.decode() if type(data) is bytes else {super().text(encoded)}"
 
-    def count_entries(self, count: str) -> None:
-        with self.block(f"if (left := left - {count}) < 0:"):
-            self.emit("raise TooManyEntriesError")
+    def count_entries(self, count: str, path: str) -> None:
+        self.spend("left", count)
 
     def unknown_tag(self, var: str, tag: str, stop: str) -> None:
         pass

@@ -27,6 +27,7 @@ CLOSING: Final = 4  # it is closed as soon as its last response is out
 DRAINING: Final = 8  # the server stops
 THROTTLED: Final = 16  # the client has exceeded a quota
 DEPTH: Final = 32  # as many responses are owed as the depth allows
+SHARE: Final = 64  # it has had its share of this turn
 
 _ALL_BUT_DEPTH: Final = ~DEPTH
 

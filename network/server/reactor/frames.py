@@ -14,7 +14,8 @@ from odradek.network.server.requests.request import Request, Responder
 _INT: Final = Struct(">i").unpack_from
 _KNOWN_HEADER_BYTES: Final = 1 << 10
 _FRAMES_AT_ONCE: Final = 64
-"""A read may hold thousands of tiny frames, whose objects would take many times the memory of their bytes."""
+"""A read may hold thousands of tiny frames, whose objects would take many times the memory of their bytes. So many
+are also a connection's share of a turn."""
 
 
 class UnservedError(ProtocolError):
@@ -45,12 +46,6 @@ def cut_frames(data: memoryview, small: int) -> tuple[list[Frame], bytes]:
         if at == end:
             return frames, b""
     return frames, data[at:].tobytes()
-
-
-def cut_more(connection: ServerConnection, small: int) -> None:
-    """Whoever takes the last frame of `connection.ahead` calls this, since the rest may hold further ones."""
-    frames, connection.rest = cut_frames(memoryview(connection.rest), small)
-    connection.ahead += frames
 
 
 def request_in(frame: bytes | memoryview, connection: ServerConnection, responder: Responder, now_ns: int) -> Request:

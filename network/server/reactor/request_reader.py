@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Final
 
 from odradek.network.protocol.api import API
 from odradek.network.protocol.errors import ProtocolError
-from odradek.network.server.connections.flow import MEMORY, OUTPUT
+from odradek.network.server.connections.flow import MEMORY, OUTPUT, SHARE
 from odradek.network.server.connections.server_connection import ServerConnection
 from odradek.network.server.limits.body_buffers import BodyBuffers
 from odradek.network.server.reactor.admission import Admission
-from odradek.network.server.reactor.frames import UnservedError, cut_frames, cut_more, request_in
+from odradek.network.server.reactor.frames import UnservedError, cut_frames, request_in
 from odradek.network.server.reactor.response_writer import has_hung_up
 from odradek.network.server.reactor.successors import Successors
 from odradek.network.server.reactor.turn import MAX_GROUPED_BYTES, Turn
@@ -81,7 +81,7 @@ class RequestReader(Admission):
         self._scratch = memoryview(bytearray(_SCRATCH_BYTES))
         # The memory pool is asked for each frame as soon as it is announced.
         self._small = min(_SMALL_BYTES, max_request_bytes) if memory_pool is None else -1
-        writer.successors = Successors(writer.baton, max_request_bytes if memory_pool is None else -1)
+        writer.successors = Successors(writer.baton, max_request_bytes if memory_pool is None else -1, self._cut_more)
         self._hungry: OrderedDict[ServerConnection, None] = OrderedDict()  # refused by the memory pool
         self._turn = Turn(inline.groups, self._run_alone, writer.baton)
         self._baton = writer.baton
@@ -258,7 +258,7 @@ class RequestReader(Admission):
                 break
             del ahead[0]
             if connection.rest and not ahead:
-                cut_more(connection, self._small_for(connection))
+                self._cut_more(connection)
             if len(frame) < size:
                 connection.body = self._bodies.take(size, self._limits_of(connection)[1])
                 connection.body[: len(frame)] = frame
@@ -277,6 +277,18 @@ class RequestReader(Admission):
         if ahead and not flow.pauses:
             # Requests are still at hand: go on in the loop's next round, after its other work.
             self._table.loop.call_soon(self.resume, connection)
+
+    def _cut_more(self, connection: ServerConnection) -> None:
+        """Cut the frames that follow the last one of `connection.ahead`, and let other connections go before them."""
+        frames, connection.rest = cut_frames(memoryview(connection.rest), self._small_for(connection))
+        if frames:
+            connection.ahead += frames
+            connection.flow.pause(SHARE)
+            self._table.loop.call_soon(self._give_next_share, connection)
+
+    def _give_next_share(self, connection: ServerConnection) -> None:
+        connection.flow.unpause(SHARE)
+        self.resume(connection)
 
     def _may_start(self, connection: ServerConnection, size: int, frame: bytes | memoryview) -> bool:
         """Whether a frame is within the limits, and it is its turn. It then has its share of the memory pool."""

@@ -12,7 +12,7 @@ from threading import get_ident
 from typing import TYPE_CHECKING
 
 from odradek.network.protocol.errors import ProtocolError
-from odradek.network.server.reactor.frames import cut_more, request_in
+from odradek.network.server.reactor.frames import request_in
 
 if TYPE_CHECKING:
     from odradek.network.server.connections.server_connection import ServerConnection
@@ -21,9 +21,13 @@ if TYPE_CHECKING:
 
 
 class Successors:
-    """Its methods are for the handler of a group. No request above `max_bytes` is a successor."""
+    """Its methods are for the handler of a group. No request above `max_bytes` is a successor.
 
-    def __init__(self, baton: Baton, max_bytes: int) -> None:
+    `cut_more` refills a connection's frames once the last one has been taken.
+    """
+
+    def __init__(self, baton: Baton, max_bytes: int, cut_more: Callable[[ServerConnection], None]) -> None:
+        self._cut_more = cut_more
         self._baton = baton
         self._max_bytes = max_bytes
 
@@ -54,7 +58,7 @@ class Successors:
         connection.flow.begin(successor)
         del connection.ahead[0]
         if connection.rest and not connection.ahead:
-            cut_more(connection, self._max_bytes)
+            self._cut_more(connection)
         self._baton.absences += 1
         away[me] = was_away
         return True

@@ -48,7 +48,11 @@ def test_successors_go_on_past_the_frames_that_were_cut_at_once():
     connection.ahead, connection.rest = cut_frames(memoryview(stream + framed(b"a", 2)), 50)
     request = request_in(connection.ahead.pop(0)[1], connection, None, 0)
     connection.flow.begin(request)
-    successors, baton.away[get_ident()] = Successors(baton, 50), True
+
+    def cut_more(connection):
+        connection.ahead, connection.rest = cut_frames(memoryview(connection.rest), 50)
+
+    successors, baton.away[get_ident()] = Successors(baton, 50, cut_more), True
     while successor := successors.peek(request, 1000):
         assert successors.start(request, successor, Mock())
         request = successor
