@@ -16,6 +16,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 
 FAILURES = (ApiError, OSError, CommandError)
+UNDESCRIBED = "the positions of groups that this login may not describe, if there are any"
 _TIMEOUT_MS = 15_000
 
 
@@ -33,7 +34,7 @@ def list_groups(client: ClusterClient) -> tuple[set[Group], list[str]]:
     groups: set[Group] = set()
     lacks = []
     if not authorized_operations(client, [])[0] & 1 << DESCRIBE:
-        lacks.append("the positions of groups that this login may not describe, if there are any")
+        lacks.append(UNDESCRIBED)
     for broker in client.brokers():
         try:
             listed = client.call_broker(broker, ListGroupsRequest(), _TIMEOUT_MS)
@@ -54,7 +55,7 @@ def read_groups(client: ClusterClient, known: Iterable[Group] = ()) -> tuple[dic
     found = {}
     for group in sorted(groups.union(known)):
         try:
-            found[group] = _positions(client, group)
+            found[group] = positions_of(client, group)
         except FAILURES as error:
             lacks.append(f"the current positions of group {group.name}: {reason_of(error)}")
     return found, lacks
@@ -65,7 +66,7 @@ def reason_of(error: Exception) -> str:
     return error.code.name if isinstance(error, ApiError) else str(error)
 
 
-def _positions(client: ClusterClient, group: Group) -> Positions:
+def positions_of(client: ClusterClient, group: Group) -> Positions:
     """Return a group's positions. The markers of Spark's sink are none, and only an exact copy may get them."""
     if group.is_share:
         return {place: (offset, "") for place, offset in start_offsets(progress_of(client, group.name)).items()}

@@ -40,7 +40,7 @@ class _Cursor:
     checked_end: int
     complete_ms: int
     missed_below: int
-    """The source's end when a copy that has records was resumed. It may have missed tombstones below that."""
+    """The source's end when a round found records in the copy. It may have missed tombstones below that."""
 
     @property
     def is_empty(self) -> bool:
@@ -93,31 +93,56 @@ class Copier:
         """How many offsets are left to read, up to the source's ends in `topics`."""
         return sum(map(len, self._unread(self.topics).values()))
 
+    def select(self, names: Collection[str]) -> None:
+        """Copy these topics from the next round on, and no others."""
+        self._names = sorted(names)
+        for name in self.topics.keys() - set(names):
+            self._forget(name)
+
+    def fail(self, failures: Iterable[TopicFailure]) -> None:
+        """Stop copying these topics."""
+        for name, reason in failures:
+            self.failures.setdefault(name, reason)
+            self._forget(name)
+
+    def _forget(self, name: str) -> None:
+        self._dropped.add(name)
+        self._stale.pop(name, None)
+        if topic := self.topics.pop(name, None):
+            for number in range(len(topic.ends)):
+                self._cursors.pop(TopicPartition(name, number), None)
+
     def catch_up(self, closing: bool = False) -> None:
         """Run one round. With `closing`, the target also gets the offsets after the last records, such as markers'.
 
         Without it they wait for the next records, because no empty batch may follow another.
         """
         names: Collection[str] = self._names
+        began_ms, earlier = self._clock.wall_ms(), {each for each, it in self._cursors.items() if not it.is_empty}
         for _ in range(_PASSES):
             self._align([name for name in names if name not in self.failures])
+            for partition, cursor, _, end in self._partitions(names):
+                if partition in earlier and not cursor.is_empty:  # the last round may have taken long
+                    cursor.missed_below = end
             self._copy(self._unread(names))
             if closing:
                 self._close_gaps()
-            self._fail(self._target.flush())
+            self.fail(self._target.flush())
             names = {*self._stale, *(each.topic for each in self._unread(names))}
             if not names:
+                for cursor in self._cursors.values():
+                    cursor.complete_ms = began_ms
                 return
-        self._fail([TopicFailure(name, "the source deletes its records faster than they are copied") for name in names])
+        self.fail([TopicFailure(name, "the source deletes its records faster than they are copied") for name in names])
 
     def _align(self, names: Sequence[str]) -> None:
         """Describe the topics, and make sure that the source continues each partition of the target."""
         unprepared = []
         for topic in self._source.describe(names) if names else ():
             if isinstance(topic, TopicFailure):
-                self._fail([topic])
+                self.fail([topic])
             elif (known := self.topics.get(topic.name)) and known.topic_id != topic.topic_id:
-                self._fail([TopicFailure(topic.name, "it was deleted and created again at the source")])
+                self.fail([TopicFailure(topic.name, "it was deleted and created again at the source")])
             elif not known or len(topic.ends) >= len(known.ends):  # a broker may not know new partitions yet
                 self.topics[topic.name] = topic
                 unprepared += [] if known and len(known.ends) == len(topic.ends) else [topic]
@@ -132,7 +157,7 @@ class Copier:
         resumed = []
         for name, tails in (self._target.prepare(topics) if topics else {}).items():
             if isinstance(tails, TopicFailure):
-                self._fail([tails])
+                self.fail([tails])
                 continue
             for number, (tail, end) in enumerate(zip(tails, self.topics[name].ends, strict=False)):
                 partition = TopicPartition(name, number)
@@ -178,7 +203,7 @@ class Copier:
         if self._target.keeps_earlier_copies:
             self._outdate(partition, problem)
         else:
-            self._fail([TopicFailure(partition.topic, f"{partition} {problem}; {_CURE}")])
+            self.fail([TopicFailure(partition.topic, f"{partition} {problem}; {_CURE}")])
 
     def _outdate(self, partition: TopicPartition, problem: str) -> None:
         self._stale.setdefault(partition.topic, {})[partition.partition] = problem
@@ -205,7 +230,7 @@ class Copier:
                 cursor = self._cursors[partition]
                 cursor.start, cursor.end, cursor.position = start, max(start, cursor.end), max(start, cursor.position)
             if starts:
-                self._fail(self._target.move_starts(starts))
+                self.fail(self._target.move_starts(starts))
 
     def _copy(self, ranges: Mapping[TopicPartition, range]) -> None:
         lag = self.lag()
@@ -214,7 +239,7 @@ class Copier:
                 before = self._read_offsets
                 pieces = [piece for each in self._without_failures(results) if (piece := self._advance(each))]
                 if pieces:
-                    self._fail(self._target.write(pieces))
+                    self.fail(self._target.write(pieces))
                 size = sum(len(each.data) for each in pieces)
                 self._copied_bytes += size
                 lag -= self._read_offsets - before
@@ -253,7 +278,7 @@ class Copier:
                     pieces.append(Piece(partition, cursor.end, end, bytearray(gap_batch(cursor.end, end))))
                     cursor.end = end
         if pieces:
-            self._fail(self._target.write(pieces))
+            self.fail(self._target.write(pieces))
 
     def _unread(self, names: Collection[str]) -> dict[TopicPartition, range]:
         return {each: range(it.position, end) for each, it, _, end in self._partitions(names) if it.position < end}
@@ -267,17 +292,8 @@ class Copier:
                     yield partition, cursor, start, end
 
     def _without_failures(self, results: Sequence[Committed | TopicFailure]) -> list[Committed]:
-        self._fail([each for each in results if isinstance(each, TopicFailure)])
+        self.fail([each for each in results if isinstance(each, TopicFailure)])
         return [each for each in results if isinstance(each, Committed) and each.partition in self._cursors]
-
-    def _fail(self, failures: Iterable[TopicFailure]) -> None:
-        for name, reason in failures:
-            self.failures.setdefault(name, reason)
-            self._dropped.add(name)
-            self._stale.pop(name, None)
-            if topic := self.topics.pop(name, None):
-                for number in range(len(topic.ends)):
-                    self._cursors.pop(TopicPartition(name, number), None)
 
 
 def _cursor_at(tail: Tail, source_end: int) -> _Cursor:

@@ -169,6 +169,22 @@ def test_a_tombstone_that_may_have_been_cleaned(tombstone_ms, is_cleaned, is_afr
     assert_equal(source, target)
 
 
+@pytest.mark.parametrize(("round_ms", "is_afresh"), [(999, False), (1_000, True)])
+def test_a_tombstone_may_be_cleaned_between_two_rounds(round_ms, is_afresh):
+    log, clock = log_of(2), ManualClock()
+    source, target = ModelSource(a=[log]), ModelTarget()
+    source.tombstone_ms = 1_000
+    copier = Copier(source, target, clock, ["a"])
+    for pause_ms in (600, 600, round_ms):
+        copier.catch_up()
+        clock.advance(pause_ms)
+        log.end += 1
+        log.append()
+    copier.catch_up()
+    assert target.discarded == ["a"] * is_afresh
+    assert_equal(source, target)
+
+
 def test_progress_and_the_throttle():
     class Stopwatch(SystemClock):
         waited_ms = 0
