@@ -6,7 +6,7 @@ import math
 from collections.abc import Mapping
 
 from odradek.client.admin.configs import TOPIC_RESOURCE, alter_configs
-from odradek.client.admin.topics import BROKER_DEFAULT, create_topic
+from odradek.client.admin.topics import BROKER_DEFAULT, add_partitions, create_topic
 from odradek.copying.settings import (
     LIMITS,
     POLICY,
@@ -18,7 +18,6 @@ from odradek.copying.settings import (
 )
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from odradek.timer.plurals import counted
 
 _TIMEOUT_MS = 60_000
@@ -91,10 +90,10 @@ def grow_copy(target: ClusterClient, name: str, has: int, wanted: int) -> list[s
     """Add the partitions that a topic lacks. Returns what was done, and raises ApiError."""
     if has >= wanted:
         return []
-    grown = CreatePartitionsTopic(name=name, count=wanted, assignments=None)
-    request = CreatePartitionsRequest(topics=[grown], timeout_ms=_TIMEOUT_MS, validate_only=False)
-    for result in target.call_controller(request).results:
-        _check(result.error_code, result.error_message, name)
+    try:
+        add_partitions(target, name, wanted, _TIMEOUT_MS)
+    except ApiError as error:
+        raise ApiError(error.code, f"{name}: {error}") from None
     return [f"{name} grew from {has} to {wanted} partitions"]
 
 

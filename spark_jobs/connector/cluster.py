@@ -6,6 +6,7 @@ import contextlib
 import dataclasses
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import TracebackType
+from typing import TYPE_CHECKING
 
 from odradek.client.admin.topics import NOT_YET, TOPIC_PATIENCE_MS, described_topics, missing_partitions
 from odradek.client.offsets import CONSUMER, find_offsets
@@ -21,6 +22,9 @@ from odradek.spark_jobs.options.connection import required_bootstrap
 from odradek.spark_jobs.options.read import EARLIEST, LATEST, Partition, ReadOptions
 from odradek.spark_jobs.workers.contact import Contact
 from odradek.timer.clock import Clock, SystemClock, pause
+
+if TYPE_CHECKING:
+    from odradek.client.admin.origins import Origin
 
 # How long offsets are asked for while partitions change their leader, by default.
 _MOVE_BACKOFF_MS = 100
@@ -127,6 +131,12 @@ class ClusterMetadata:
     def topic_ids(self, topics: Iterable[str]) -> dict[str, bytes]:
         """The ids in the last response about these topics; brokers before Kafka 2.8 have none."""
         return {name: self._topic_ids[name] for name in topics if self._topic_ids.get(name, ZERO_UUID) != ZERO_UUID}
+
+    def origins(self, topics: Iterable[str]) -> dict[str, Origin]:
+        """Return the origins of those topics that are copies. Raises ApiError and OSError."""
+        from odradek.client.admin.origins import read_origins  # no task needs it
+
+        return read_origins(self.client, topics)
 
     def missing(self, partitions: Iterable[Partition], topic_ids: Mapping[str, bytes]) -> set[Partition]:
         """Those that do not exist, or whose topic no longer has the given id, in every response for a few seconds."""

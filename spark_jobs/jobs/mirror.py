@@ -21,6 +21,7 @@ from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.network.protocol.errors import ApiError
 from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
+from odradek.spark_jobs.connector.copies import on_copies
 from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.driver.batches import await_open_transactions, reported_errors, with_defaults
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
@@ -178,8 +179,13 @@ class Mirror:
 
     def _starts(self, batch: int, until: Position) -> dict[Partition, int]:
         """Where a batch begins, from the query's own log."""
-        position = self._checkpoint.position
-        starts = position(batch - 1).offsets_valid_in(until) if batch else dict(until.query_start or {})
+        since = self._checkpoint.position(batch - 1) if batch else Position(until.query_start or {})
+        if since.whole().recreated_in(until):
+            options = ReadOptions.parse(self._source, streaming=True)
+            with ClusterMetadata(options) as cluster:
+                cluster.partitions(options, tolerate_missing=True)
+                since = on_copies(since, cluster, options)
+        starts = since.offsets_valid_in(until)
         new = [place for place in until.offsets if place not in starts]
         if new:
             with ClusterMetadata(self._options(self._source, {topic for topic, _ in new})) as cluster:

@@ -17,6 +17,7 @@ import click
 from pyspark.sql import functions as f
 
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
+from odradek.spark_jobs.connector.copies import on_copies
 from odradek.spark_jobs.connector.offsets.planning import Range
 from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.connector.offsets.resolve import earliest, latest
@@ -143,21 +144,25 @@ def locate(
             position = by_rows(spark, metadata, options, table.read_at(head), note.position or checkpoint, first, end)
         note = replace(note, position=position, letters=Letters(NOWHERE, end) if is_stale else note.letters)
     note = replace(note, position=note.position or checkpoint, is_open=False)
-    return head, _with_returned_topics(spark, table, head, options, note)
+    return head, _in_current_topics(spark, table, head, options, note)
 
 
-def _with_returned_topics(spark: Any, table: Table, head: Head, options: ReadOptions, note: Note) -> Note:
-    """Earlier releases dropped the offsets of a topic that left the job. When it returns, its rows show them."""
+def _in_current_topics(spark: Any, table: Table, head: Head, options: ReadOptions, note: Note) -> Note:
+    """Return the note with the ids of copies that have replaced its topics, and with the topics that have returned."""
     if note.position is None:
         return note
-    known = {topic for topic, _ in note.position.whole().offsets}
     with ClusterMetadata(options) as metadata:
-        new = {topic for topic, _ in metadata.partitions(options, tolerate_missing=True)} - known
-        if not new:
-            return note
-        rows, (first, end) = table.read_at(head).where(f.col(c.TOPIC).isin(sorted(new))), log_edges(metadata, options)
-        position = by_rows(spark, metadata, options, rows, note.position, first, end)
-    return note if position == note.position else replace(note, position=position, letters=Letters(NOWHERE, end))
+        topics = {topic for topic, _ in metadata.partitions(options, tolerate_missing=True)}
+        position, letters = on_copies(note.position, metadata, options), note.letters
+        if letters is not None:  # its batch was not committed, so it may well end beyond the copy
+            until = on_copies(letters.until, metadata, replace(options, fail_on_data_loss=False))
+            letters = replace(letters, until=until)
+        # Earlier releases dropped the offsets of a topic that left the job. When it returns, its rows show them.
+        if new := topics - {topic for topic, _ in position.whole().offsets}:
+            rows, edges = table.read_at(head).where(f.col(c.TOPIC).isin(sorted(new))), log_edges(metadata, options)
+            if (found := by_rows(spark, metadata, options, rows, position, *edges)) != position:
+                return replace(note, position=found, letters=Letters(NOWHERE, edges[1]))
+    return replace(note, position=position, letters=letters)
 
 
 def is_witnessed(table: Table, head: Head, note: Note) -> bool:
@@ -185,8 +190,9 @@ def by_rows(
     """The position after the last records that have rows. A commit takes all records up to an offset, or none.
 
     A row counts only if the log has its record or has expired its offset, because it may be of a deleted topic with
-    the same name.
+    the same name. ``metadata`` must have given the edges ``first`` and ``end``.
     """
+    floor = floor and on_copies(floor, metadata, options)
     rows = rows.select(*(f.col(each).alias(each.removeprefix(c.PREFIX)) for each in c.RECORD.names[:5]))
     highest = _ends(rows)
     if not highest:

@@ -12,18 +12,18 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from odradek.spark_jobs.connector.cluster import ClusterMetadata, data_loss_reporter
+from odradek.spark_jobs.connector.copies import CopyMetadata, on_copies
 from odradek.spark_jobs.connector.offsets.open_transactions import StreamWatch
 from odradek.spark_jobs.connector.offsets.planning import (
     GROUP_REPORT,
     OffsetJson,
     Offsets,
     Range,
-    from_json,
     rate_limit,
     to_json,
 )
 from odradek.spark_jobs.connector.offsets.position import INITIAL, Position
-from odradek.spark_jobs.connector.offsets.resolve import TopicMetadata, earliest, latest, named_in, resolve
+from odradek.spark_jobs.connector.offsets.resolve import earliest, latest, named_in, resolve
 from odradek.spark_jobs.connector.reading.packing import DRIVER_TIMEOUT_MS, PackingHint, is_for_driver, read_on_driver
 from odradek.spark_jobs.connector.reading.tasks import read_range, tasks
 from odradek.spark_jobs.options.read import EARLIEST, LATEST, ByOffset, Edge, Partition, ReadOptions
@@ -56,7 +56,7 @@ SUSPICION_STEP_MS = 100
 class StreamPlanner:
     """The decisions of a stream, without Spark: testable with a made-up cluster and clock."""
 
-    def __init__(self, options: ReadOptions, metadata: TopicMetadata, clock: Clock) -> None:
+    def __init__(self, options: ReadOptions, metadata: CopyMetadata, clock: Clock) -> None:
         self._options = options
         self._metadata = metadata
         self._clock = clock
@@ -80,8 +80,9 @@ class StreamPlanner:
         not ask for the log ends either, so the result has them.
         """
         is_first = start == INITIAL
-        begin = self._initial() if is_first else Position.parse(start)
-        end = self._end_after(begin)
+        stored = self._initial() if is_first else Position.parse(start)
+        end = self._end_after(stored)
+        begin = self.on_copies(stored)
         valid = begin.offsets_valid_in(end)
         offsets = end.offsets
         if not isinstance(limit, ReadAllAvailable):
@@ -94,11 +95,15 @@ class StreamPlanner:
         )
         following = Position(offsets, end.topic_ids, valid if is_first else None, latest=unreached or None)
         following = following.leaving(begin, self._options.subscription.matches)
-        return start if following == begin and not is_first else following.to_json()
+        return start if following == stored and not is_first else following.to_json()
 
     def initial_offset(self) -> OffsetJson:
         """The start of batch 0, which stands for the starting options."""
         return INITIAL
+
+    def on_copies(self, position: Position) -> Position:
+        """Return a stored position as it stands in the topics of the last plan, which may be copies of its own."""
+        return on_copies(position, self._metadata, self._options)
 
     def _initial(self) -> Position:
         partitions = self._metadata.partitions(self._options)
@@ -140,7 +145,7 @@ class StreamPlanner:
         end = self._target if self._target is not None else self._latest(begin)
         deadline = self._clock.monotonic_ms() + SUSPICION_MS
         attempts = 0
-        while losses := _losses(begin, end, with_left=self._may_leave_topics):
+        while losses := _losses(self.on_copies(begin), end, with_left=self._may_leave_topics):
             if attempts >= self._options.fetch_retries and self._clock.monotonic_ms() >= deadline:
                 break
             attempts += 1
@@ -183,8 +188,8 @@ class StreamPlanner:
 
     def ranges(self, start: OffsetJson, end: OffsetJson) -> list[Range]:
         """What a batch reads. New partitions begin at their earliest offset, whatever startingOffsets said."""
-        until = Position.parse(end)
-        begin = until.query_start if start == INITIAL else Position.parse(start).offsets_valid_in(until)
+        since, until = self._bounds(start, end)
+        begin = until.query_start if start == INITIAL else since.offsets_valid_in(until)
         unread = [
             partition for partition, last in sorted(until.offsets.items()) if last > (begin or {}).get(partition, 0)
         ]
@@ -207,6 +212,15 @@ class StreamPlanner:
         ]
         self._hint.note(ranges)
         return ranges
+
+    def _bounds(self, start: OffsetJson, end: OffsetJson) -> tuple[Position, Position]:
+        """Return the start and end of a batch, which an earlier run may have planned on the origins of copies."""
+        since, until = Position.parse(start), Position.parse(end)
+        if until.topic_ids and not self._metadata.topic_ids(until.topic_ids):
+            self._metadata.partitions(self._options, tolerate_missing=True)  # a replay comes before any plan
+        first, last = self.on_copies(since), self.on_copies(until)
+        # A start that cannot follow its end to the copy would pass for that of a recreated topic.
+        return first, until if first.recreated_in(last) & until.recreated_in(last) else last
 
     def _unrecorded_start(self, ends: Offsets) -> Offsets:
         """The start of an uncommitted batch 0 that Spark's connector or an earlier release planned.
@@ -299,9 +313,8 @@ class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
         start = self._last_end if start is None else start
         # Spark asks for the next end when it has committed the batch that ended here; it calls `commit` for that one
         # only when there is a next batch.
-        planner = self.planner
+        self._last_end = self.planner.latest_offset(start, limit)
         self.commit(start)
-        self._last_end = planner.latest_offset(start, limit)
         return self._last_end
 
     def reportLatestOffset(self) -> dict[str, Any] | None:
@@ -315,13 +328,13 @@ class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
 
     def commit(self, end: dict[str, Any]) -> None:
         if self._commits is not None:
-            self._commits.commit(from_json(end))
+            self._commits.commit(self.planner.on_copies(Position.parse(end)).offsets)
 
     def partitions(self, start: dict[str, Any], end: dict[str, Any]) -> Sequence[InputPartition]:
         self._last_end, self._rows = end, None
         ranges = self.planner.ranges(start, end)
         assert self._metadata is not None
-        planned = tasks(self._metadata, self._options, ranges, Position.parse(end).topic_ids)
+        planned = tasks(self._metadata, self._options, ranges, self.planner.on_copies(Position.parse(end)).topic_ids)
         # A batch that an earlier run has planned may have to wait for a transaction, which only a task may do.
         known = self.planner.last_known
         if is_for_driver(planned) and all(each.end <= known.get((each.topic, each.partition), 0) for each in ranges):

@@ -12,6 +12,7 @@ import pyarrow as pa
 
 from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
+from odradek.spark_jobs.connector.copies import on_copies
 from odradek.spark_jobs.connector.offsets.planning import Range
 from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.connector.offsets.resolve import earliest, latest
@@ -34,7 +35,7 @@ def enter_copies(table: Table, source: ReadOptions, target: ReadOptions, prefix:
         firsts = earliest(here, here.partitions(source, tolerate_missing=True), tolerate_missing=True)
         ids = here.topic_ids({topic for topic, _ in firsts}) if source.track_topic_ids else {}
         ends = Position(latest(here, firsts, tolerate_missing=True), ids)
-        reached = table.position or Position(firsts, ids)
+        reached = on_copies(table.position or Position(firsts, ids), here, source)
         starts, recreated = firsts | reached.offsets_valid_in(ends), reached.whole().recreated_in(ends)
         unread = [Range(*each, starts[each], end) for each, end in ends.offsets.items() if each[0] not in recreated]
         unread = [each for each in unread if each.size]

@@ -162,7 +162,9 @@ def _with_stored_letters(table: Table, note: Note) -> Note:
 
 
 def _save(table: Table, note: Note, *, is_resumed: bool = False) -> Note:
-    note = _with_stored_letters(table, note)
+    """Store a note with the stored one's letters. A resumed note has the later topic ids, so its own prevail."""
+    merged = _with_stored_letters(table, note)
+    note = replace(note, letters=note.letters.including(merged.letters)) if is_resumed and note.letters else merged
     if note.position is not None:
         note = replace(note.closed_at(note.position, is_resumed=is_resumed), is_open=note.is_open)
     table.save_note(note.text())

@@ -6,6 +6,7 @@ import threading
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
+from odradek.client.admin.origins import Origin
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.spark_jobs.options.read import EARLIEST, Partition, ReadOptions
 from odradek.timer.clock import ManualClock
@@ -41,6 +42,7 @@ class MadeUpCluster:
     ids: dict[str, bytes] = field(default_factory=dict)
     open_at: dict[Partition, int] = field(default_factory=dict)
     """Where an open transaction begins."""
+    copies: dict[str, Origin] = field(default_factory=dict)
 
     def partitions(self, options: ReadOptions, *, tolerate_missing: bool = False) -> list[Partition]:
         return sorted(p for p in self.ends if options.subscription.matches(p[0]))
@@ -57,6 +59,9 @@ class MadeUpCluster:
 
     def topic_ids(self, topics):
         return {topic: self.ids[topic] for topic in topics if topic in self.ids}
+
+    def origins(self, topics):
+        return {topic: self.copies[topic] for topic in topics if topic in self.copies}
 
     def missing(self, partitions, topic_ids):
         recreated = {topic for topic, known in topic_ids.items() if self.ids.get(topic, known) != known}
