@@ -35,3 +35,7 @@ class ConnectionFailed(OSError):
 
 class AuthenticationFailed(ConnectionFailed):
     """The broker does not take our credentials, or we not its answer: trying again is of no use."""
+
+
+class MechanismNotOffered(AuthenticationFailed):
+    """The listener does not offer the SASL mechanism, so the credentials were not tried."""

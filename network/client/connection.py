@@ -100,7 +100,7 @@ class Connection:
                 sock = _connect(host, port, receive_buffer_bytes, rotation, reach)
                 return (sock, None) if wrap is None else _wrapped(sock, host, wrap)
             except AuthenticationFailed as error:
-                raise AuthenticationFailed(f"{host}:{port}: {error}") from None
+                raise type(error)(f"{host}:{port}: {error}") from None
             except OSError as error:
                 raise ConnectionFailed(f"cannot connect to {host}:{port}: {error}") from error
 

@@ -24,6 +24,7 @@ TOML = re.compile(
     re.VERBOSE,
 )
 DOTENV = re.compile(r"""(?<!\S)(#.*)|=[ \t]*+(?:"(?:\\[\s\S]|[^"\\])*+"?|'(?:\\[\s\S]|[^'\\])*+'?|#)""")
+YAML = re.compile(r"""(?<!\S)(#.*)|(?<![^\s\[{,:])(?:"(?:\\.|[^"\\\n])*+"?|'[^'\n]*+'?)""")
 SLASHES = re.compile(r"""(//.*|/\*[\s\S]*?(?:\*/|\Z))|"(?:\\.|[^"\\\n])*+"?|'(?:\\.|[^'\\\n])*+'?""")
 """JAAS, Avro schemas and Protobuf."""
 XML = re.compile(r"(<!--[\s\S]*?(?:-->|\Z))")

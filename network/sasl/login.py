@@ -16,7 +16,7 @@ from odradek.network.protocol.header import RequestHeader, decode_response, enco
 from odradek.network.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeRequest
 from odradek.network.sasl.mechanism import ClientMechanism, SaslAuthenticationError, SaslError
-from odradek.network.socket_wrappers import AuthenticationFailed, Secured
+from odradek.network.socket_wrappers import AuthenticationFailed, MechanismNotOffered, Secured
 
 if TYPE_CHECKING:
     from odradek.network.protocol.message import Request
@@ -87,8 +87,9 @@ def _exchange(calls: _Calls, mechanism: ClientMechanism) -> int:
     handshake = calls.call(SaslHandshakeRequest(mechanism=mechanism.name), _HANDSHAKE_VERSION)
     code = ErrorCode.of(handshake.error_code)
     if code is ErrorCode.UNSUPPORTED_SASL_MECHANISM:
-        raise SaslAuthenticationError(
-            f"the broker does not offer this mechanism; enabled mechanisms: {', '.join(handshake.mechanisms) or 'none'}"
+        raise MechanismNotOffered(
+            f"authentication with {mechanism.name} failed: the broker does not offer this mechanism; "
+            f"enabled mechanisms: {', '.join(handshake.mechanisms) or 'none'}"
         )
     if code is not ErrorCode.NONE:
         raise SaslAuthenticationError(f"the broker rejected the SASL handshake with {code.name}")

@@ -33,6 +33,8 @@ _JOBS = {
         "spark": ("odradek.cli.spark", "Run the Spark jobs, or package them."),
     },
     "Manage topics and clients": {
+        "apply": ("odradek.cli.admin.apply", "Give a cluster the topics, users, ACLs and schemas of files."),
+        "export": ("odradek.cli.admin.export", "Write such a file from a running cluster."),
         "topics": ("odradek.cli.admin.topics", "Create, list, describe, alter and delete topics."),
         "groups": ("odradek.cli.admin.groups", "Inspect consumer groups and change their offsets."),
         "configs": ("odradek.cli.admin.configs", "Show and change broker, topic and group configs and quotas."),

@@ -26,6 +26,18 @@ def parse_duration(text: str) -> int | None:
     return milliseconds if milliseconds <= MAX_MS else None
 
 
+def duration_text(milliseconds: int) -> str | None:
+    """A duration in the largest unit from seconds to days that divides it, such as `30d`. None if there is none."""
+    texts = (f"{milliseconds // _UNIT_MS[unit]}{unit}" for unit in "dhms")
+    return next((each for each in texts if milliseconds > 0 and parse_duration(each) == milliseconds), None)
+
+
+def config_value(key: str, text: str) -> str:
+    """The value to send to a broker: for a key that ends in `.ms`, a duration such as `1h` becomes milliseconds."""
+    milliseconds = parse_duration(text.strip()) if key.endswith(".ms") else None
+    return text if milliseconds is None else str(milliseconds)
+
+
 def parse_datetime(text: str) -> int | None:
     """Milliseconds since 1970 of an ISO 8601 time, which is UTC without a zone. None for other text."""
     with contextlib.suppress(ValueError, OverflowError):

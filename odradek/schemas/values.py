@@ -18,6 +18,7 @@ from odradek.schemas.json_schema.codec import JsonCodec
 from odradek.schemas.json_schema.schema import describes_arrays, parse_json_schema
 from odradek.schemas.protobuf.codec import ProtobufCodec
 from odradek.schemas.registry.client import AVRO, PROTOBUF, Registry, Schema
+from odradek.schemas.registry.subjects import subject_and_version
 
 
 class Decoded(NamedTuple):
@@ -89,13 +90,6 @@ class ValueEncoder:
             return self._head + self._codec.encode(value)
         except RecordError as error:
             raise RecordError(f"does not match schema {self.schema.id}: {error}") from None
-
-
-def subject_and_version(text: str) -> tuple[str, str]:
-    """The parts of ``SUBJECT[:VERSION]``. A subject may contain colons itself, as in ``:.eu:orders-value``."""
-    subject, _, version = text.rpartition(":")
-    is_version = version == "latest" or (version.isascii() and version.isdigit() and len(version) <= 10)
-    return (subject, version) if subject and is_version else (text, "latest")
 
 
 def _codec(schema: Schema, message: str | None) -> _Codec:

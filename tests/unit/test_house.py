@@ -30,7 +30,7 @@ from tests.support.house import (
 
 _BASE = ("timer", "odradek.platform")
 _LIBRARIES = (*_BASE, "network", "log", "odradek.client", "odradek.schemas")
-_DAEMON = (*_LIBRARIES, "controller", "broker")
+_DAEMON = (*_LIBRARIES, "controller", "broker", "odradek.cluster_file")
 
 BELOW: dict[str, tuple[str, ...]] = {
     "timer": (),
@@ -41,8 +41,9 @@ BELOW: dict[str, tuple[str, ...]] = {
     "odradek.client": (*_BASE, "network", "log"),
     "odradek.schemas": (*_BASE, "network"),
     "broker": (*_LIBRARIES, "controller"),
-    "odradek.copying": _LIBRARIES,
-    "spark_jobs": (*_LIBRARIES, "odradek.copying"),
+    "odradek.cluster_file": _LIBRARIES,
+    "odradek.copying": (*_LIBRARIES, "odradek.cluster_file"),
+    "spark_jobs": (*_LIBRARIES, "odradek.cluster_file", "odradek.copying"),
     "odradek.registry": _LIBRARIES,
     "odradek.dev": _DAEMON,
     "odradek.processes": (*_DAEMON, "odradek.dev"),

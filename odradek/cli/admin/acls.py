@@ -9,33 +9,36 @@ from typing import Any, TypeVar
 
 import click
 
-from odradek.broker.security.acl.bindings import ALL_OPERATIONS, ALLOW, ANY, DENY, LITERAL, MATCH, PREFIXED
-from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.connection.lost_responses import is_outcome_unknown
 from odradek.cli.terminal.output import line, listing, say, warn
+from odradek.client.admin.acls import (
+    ALLOW,
+    CLUSTER_NAME,
+    DENY,
+    LITERAL,
+    OPERATIONS,
+    PATTERNS,
+    PERMISSIONS,
+    AclRule,
+    acl_filter,
+    create_acls,
+    delete_acls,
+    list_acls,
+)
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
-from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
-from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
-from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
+from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter
 from odradek.timer.plurals import counted
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-OPERATIONS = {"all": ALL_OPERATIONS, **{each.name.lower().replace("_", "-"): int(each) for each in Operation}}
-PERMISSIONS = {"allow": ALLOW, "deny": DENY}
-PATTERNS = {"literal": LITERAL, "prefixed": PREFIXED}
-_OPERATION_NAMES = {code: name for name, code in OPERATIONS.items()}
-_PERMISSION_NAMES = {code: name for name, code in PERMISSIONS.items()}
-_PATTERN_NAMES = {code: name for name, code in PATTERNS.items()}
-_HOW = {**PATTERNS, "any": ANY, "match": MATCH}
 _KINDS = {
-    "topics": (ResourceType.TOPIC, "--topic"),
-    "groups": (ResourceType.GROUP, "--group"),
-    "transactional_ids": (ResourceType.TRANSACTIONAL_ID, "--transactional-id"),
-    "tokens": (ResourceType.DELEGATION_TOKEN, "--delegation-token"),
-    "users": (ResourceType.USER, "--user-principal"),
+    "topics": ("topic", "--topic"),
+    "groups": ("group", "--group"),
+    "transactional_ids": ("transactional-id", "--transactional-id"),
+    "tokens": ("delegation-token", "--delegation-token"),
+    "users": ("user", "--user-principal"),
 }
 
 
@@ -70,10 +73,10 @@ def _resource_options(function: F) -> F:
     return function
 
 
-def _resources(options: dict[str, Any]) -> list[tuple[int, str]]:
-    found = [(int(kind), name) for parameter, (kind, _) in _KINDS.items() for name in options[parameter]]
+def _resources(options: dict[str, Any]) -> list[tuple[str, str]]:
+    found = [(kind, name) for parameter, (kind, _) in _KINDS.items() for name in options[parameter]]
     if options["on_cluster"]:
-        found.append((int(ResourceType.CLUSTER), CLUSTER_NAME))
+        found.append(("cluster", CLUSTER_NAME))
     return found
 
 
@@ -123,22 +126,13 @@ def add(
         )
     _check_principals(principals)
     _check_stars(options, pattern, principals, hosts)
-    creations = [
-        AclCreation(
-            resource_type=kind,
-            resource_name=name,
-            resource_pattern_type=PATTERNS[pattern or "literal"],
-            principal=principal,
-            host=host,
-            operation=OPERATIONS[operation],
-            permission_type=DENY if deny else ALLOW,
-        )
+    rules = [
+        AclRule(principal, kind, name, operation, pattern or LITERAL, DENY if deny else ALLOW, host)
         for (kind, name), principal, host, operation in product(resources, principals, hosts or ("*",), operations)
     ]
     with cluster(bootstrap_server) as client:
-        results = client.call_any(CreateAclsRequest(creations=creations)).results
-    _check((result.error_code, result.error_message) for result in results)
-    added = [_facts((each.resource_type, each.resource_name, each.resource_pattern_type), each) for each in creations]
+        _check(create_acls(client, rules))
+    added = list(map(_facts, rules))
     listing(added, lambda: click.echo(f"Added {counted(len(added), 'ACL')}."))
 
 
@@ -166,7 +160,7 @@ def _filter_options(function: F) -> F:
             ),
             click.option(
                 "--pattern",
-                type=click.Choice(list(_HOW)),
+                type=click.Choice([*PATTERNS, "any", "match"]),
                 default="any",
                 help="Filter by resource pattern type. `match` also finds the wildcard and prefixed ACLs that apply "
                 "to the name.",
@@ -186,17 +180,9 @@ def _filters(
     **options: Any,
 ) -> list[DeleteAclsFilter]:
     _check_principals(principals)
-    resources: list[tuple[int, str | None]] = [*_resources(options)] or [(ANY, None)]
+    resources: list[tuple[str | None, str | None]] = [*_resources(options)] or [(None, None)]
     return [
-        DeleteAclsFilter(
-            resource_type_filter=kind,
-            resource_name_filter=name,
-            pattern_type_filter=_HOW[pattern],
-            principal_filter=principal,
-            host_filter=host,
-            operation=ANY if operation is None else OPERATIONS[operation],
-            permission_type=ANY if permission is None else PERMISSIONS[permission],
-        )
+        acl_filter(principal, kind, name, operation, None if pattern == "any" else pattern, permission, host)
         for (kind, name), principal, host, operation in product(
             resources, principals or [None], hosts or [None], operations or [None]
         )
@@ -209,17 +195,10 @@ def _filters(
 @_resource_options
 def list_(bootstrap_server: str, **options: Any) -> None:
     """List the ACLs that match the filter. Default: all ACLs."""
-    found: dict[str, dict[str, object]] = {}
     with cluster(bootstrap_server) as client:
-        for each in _filters(**options):
-            request = DescribeAclsRequest(**{field.name: getattr(each, field.name) for field in each.FIELDS})
-            answer = client.call_any(request)
-            _check([(answer.error_code, answer.error_message)])
-            for resource in answer.resources:
-                about = (resource.resource_type, resource.resource_name, resource.pattern_type)
-                found.update((_text(about, acl), _facts(about, acl)) for acl in resource.acls)
-    for text, facts in sorted(found.items()):
-        say(text, **facts)
+        found = {rule for each in _filters(**options) for rule in list_acls(client.call_any, each)}
+    for rule in sorted(found, key=str):
+        say(str(rule), **_facts(rule))
 
 
 @command.command("remove")
@@ -236,13 +215,11 @@ def remove(bootstrap_server: str, force: bool, **options: Any) -> None:
         except click.Abort:
             raise CommandError("nothing was removed; use --force to skip the confirmation", exit_code=130) from None
     with cluster(bootstrap_server) as client:
-        results = client.call_any(DeleteAclsRequest(filters=filters)).filter_results
-    _check((result.error_code, result.error_message) for result in results)
-    removed = [acl for result in results for acl in result.matching_acls]
-    _check((acl.error_code, acl.error_message) for acl in removed)
-    for acl in removed:
-        about = (acl.resource_type, acl.resource_name, acl.pattern_type)
-        say(_text(about, acl), **_facts(about, acl))
+        results = delete_acls(client.call_any, filters)
+    _check((result.code, result.message) for result in results)
+    removed = [rule for result in results for rule in result.deleted]
+    for rule in removed:
+        say(str(rule), **_facts(rule))
     if is_outcome_unknown():
         line("No matching ACL is left, but it is unknown how many were removed.")
     else:
@@ -277,24 +254,9 @@ def _check_stars(options: dict[str, Any], pattern: str | None, principals: Itera
             warn(f"the * in --principal {principal!r} is no wildcard, so the ACL applies to exactly this name")
 
 
-def _text(about: tuple[int, str, int], acl: Any) -> str:
-    how = "" if about[2] == LITERAL else f" ({_PATTERN_NAMES[about[2]]})"
-    return "{resource} {name}{how}: {permission} {principal} {operation} from {host}".format(
-        how=how, **_facts(about, acl)
-    )
-
-
-def _facts(about: tuple[int, str, int], acl: Any) -> dict[str, object]:
-    kind, name, pattern = about
-    return {
-        "resource": ResourceType(kind).name.lower().replace("_", "-"),
-        "name": name,
-        "pattern": _PATTERN_NAMES[pattern],
-        "permission": _PERMISSION_NAMES[acl.permission_type],
-        "principal": acl.principal,
-        "operation": _OPERATION_NAMES[acl.operation],
-        "host": acl.host,
-    }
+def _facts(rule: AclRule) -> dict[str, object]:
+    keys = ("resource", "name", "pattern", "permission", "principal", "operation", "host")
+    return {key: getattr(rule, key) for key in keys}
 
 
 def _check(errors: Iterable[tuple[int, str | None]]) -> None:

@@ -23,16 +23,16 @@ from odradek.broker.config.ports import PORT_KEYS, check_apart, shifted_value
 from odradek.cli.admin.config_changes import HIDDEN, Value, change, configs_of, quotas_of
 from odradek.cli.admin.config_entities import Entity, Part, chosen, entity_options
 from odradek.cli.connection.client import bootstrap_option, cluster, instead_of_brokers
-from odradek.cli.terminal.config_texts import add_config, config_value, key_value, properties
+from odradek.cli.terminal.config_texts import add_config, key_value, properties
 from odradek.cli.terminal.output import line, listing, say, warn
 from odradek.cli.terminal.table import escaped
+from odradek.client.admin.configs import configured_groups
 from odradek.client.errors import CommandError
 from odradek.client.placement.machines import ask_machines, machine_of, named
 from odradek.client.refusals import check_code
+from odradek.client.times import config_value
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.messages.list_client_metrics_resources import ListClientMetricsResourcesRequest
-from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 
 _Changes = dict[str, str | None]
 _KEYS: dict[str, Mapping[str, ConfigKey]] = {"topics": TOPIC_KEYS, "groups": ALL_GROUP_KEYS, "brokers": BROKER_KEYS}
@@ -98,22 +98,12 @@ def _all_names(client: ClusterClient, entity: Entity) -> list[str]:
         brokers = [str(each) for each in sorted(client.brokers())]
         return [*brokers, ""] if kind.resource == BROKER_RESOURCE else brokers
     if kind.resource == GROUP_RESOURCE:
-        listed = [client.call_broker(each, ListGroupsRequest()).groups for each in client.brokers()]
-        return sorted({group.group_id for groups in listed for group in groups} | _configured_groups(client))
+        return sorted(configured_groups(client))
     if kind.resource == CLIENT_METRICS_RESOURCE:
         subscriptions = client.call_any(ListClientMetricsResourcesRequest())
         check_code(subscriptions.error_code, None, f"{entity}")
         return sorted(each.name for each in subscriptions.client_metrics_resources)
     raise CommandError(f"specify the name of the {kind.singular} with --entity-name", exit_code=2)
-
-
-def _configured_groups(client: ClusterClient) -> set[str]:
-    """A group is often configured before it exists. Brokers without the features of Kafka 4 cannot list those."""
-    try:
-        response = client.call_any(ListClientMetricsResourcesRequest(), max_version=1)
-    except UnsupportedVersion:
-        return set()
-    return {each.name for each in response.client_metrics_resources if each.resource_type == GROUP_RESOURCE}
 
 
 def _facts(entity: str, value: Value) -> dict[str, object]:

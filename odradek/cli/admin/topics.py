@@ -10,16 +10,18 @@ import click
 
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.connection.presence import check_targets, no_topics
+from odradek.cli.replicas.factor_changes import FactorChanger
+from odradek.cli.replicas.reassign import ignore_space_option, throttle_option
 from odradek.cli.replicas.reassignment_files import by_topic
-from odradek.cli.terminal.config_texts import config_value
 from odradek.cli.terminal.output import say, warn
-from odradek.client.admin.configs import TOPIC_RESOURCE, alter_configs, describe_configs
+from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, alter_configs, describe_configs
 from odradek.client.admin.tier_sizes import TierSizes, tier_sizes
 from odradek.client.admin.topics import BROKER_DEFAULT, add_partitions, create_topic
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.placement.replicas import Ongoing, ongoing
 from odradek.client.refusals import check_code
+from odradek.client.times import config_value
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata, TopicMetadata
@@ -31,6 +33,7 @@ from odradek.network.protocol.uuids import ZERO_UUID, to_text
 DYNAMIC_TOPIC_CONFIG = 1
 
 _TIMEOUT_MS = 5_000
+_MIN_ISR = "min.insync.replicas"
 
 
 @click.group("topics")
@@ -205,30 +208,69 @@ def _elr_text(partition: PartitionMetadata) -> str:
 @click.argument("topic")
 @bootstrap_option
 @click.option("--partitions", "-p", type=click.IntRange(1), help="New number of partitions; it can only grow.")
+@click.option(
+    "--replication-factor",
+    "-r",
+    type=click.IntRange(1, 32767),
+    help="New number of replicas of each partition. The command waits until they have been copied.",
+)
+@throttle_option
+@ignore_space_option
 @click.option("--config", "-c", "configs", multiple=True, metavar="KEY=VALUE", help="Set a topic config. Repeatable.")
 @click.option(
     "--delete-config", "deleted", multiple=True, metavar="KEY", help="Reset a topic config to its default. Repeatable."
 )
 def alter(
-    topic: str, bootstrap_server: str, partitions: int | None, configs: tuple[str, ...], deleted: tuple[str, ...]
+    topic: str,
+    bootstrap_server: str,
+    partitions: int | None,
+    replication_factor: int | None,
+    throttle: int | None,
+    ignore_space: bool,
+    configs: tuple[str, ...],
+    deleted: tuple[str, ...],
 ) -> None:
-    """Add partitions to TOPIC or change its configuration.
+    """Add partitions to TOPIC, or change its replication factor or its configuration.
 
-    If either change is refused, neither is made. Beside a config, --partitions may be the number that the topic has.
+    If one change is refused, none is made. Beside another change, --partitions may be the number that the topic has.
+    A new replication factor is a reassignment with the checks of `brokers rebalance`; repeat the command to resume it.
     """
-    if partitions is None and not configs and not deleted:
-        raise CommandError("nothing to change: specify --partitions, --config or --delete-config", exit_code=2)
     changes = [*_pairs(configs), *((key, None) for key in deleted)]
+    if partitions is None and replication_factor is None and not changes:
+        raise CommandError(
+            "nothing to change: specify --partitions, --replication-factor, --config or --delete-config", exit_code=2
+        )
     with cluster(bootstrap_server) as client:
         found = client.metadata([topic]).topics[topic]
         check_code(found.error, topic)
-        if partitions is not None and not (changes and partitions == len(found.partitions)):
-            if changes:  # partitions cannot be taken back
-                check_code(*alter_configs(client, TOPIC_RESOURCE, topic, changes, validate_only=True))
+        changer = FactorChanger(client, throttle, ignore_space)
+        factors = {topic: replication_factor} if replication_factor else {}
+        if changes and (partitions or factors):  # the other changes cannot be taken back
+            check_code(*alter_configs(client, TOPIC_RESOURCE, topic, changes, validate_only=True))
+        if replication_factor:
+            _check_min_isr(client, topic, replication_factor, dict(changes))
+            changer.check(factors)
+        if partitions is not None and not ((changes or factors) and partitions == len(found.partitions)):
             add_partitions(client, topic, partitions)
+        # The minimum ISR rises after the replicas have, and falls before they do.
+        grows = any(len(each.isr) < factors.get(topic, 0) for each in found.partitions.values())
+        if grows:
+            changer.change(factors)
         if changes:
             check_code(*alter_configs(client, TOPIC_RESOURCE, topic, changes))
+        if factors and not grows:
+            changer.change(factors)
     say(f"Altered topic {topic}.", topic=topic, altered=True)
+
+
+def _check_min_isr(client: ClusterClient, topic: str, factor: int, changes: dict[str, str | None]) -> None:
+    """Refuse fewer replicas than a configured minimum ISR, which would stop all producers with acks=all."""
+    (found,) = describe_configs(client, TOPIC_RESOURCE, [topic], [_MIN_ISR])
+    configured = next((each.value for each in found.configs if each.config_source != DEFAULT_CONFIG), None)
+    if int(least := changes.get(_MIN_ISR, configured) or 1) > factor:
+        raise CommandError(
+            f"{_MIN_ISR} is {least}, so producers with acks=all would be refused; add --config {_MIN_ISR}={factor}"
+        )
 
 
 @command.command("delete")

@@ -8,7 +8,7 @@ import click
 
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.terminal.output import rows, say
-from odradek.client.admin.users import new_password
+from odradek.client.admin.users import list_users, new_password
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
 from odradek.network.inputs.text_files import MAX_BYTES, TextError, decode, marked_encoding
@@ -18,11 +18,7 @@ from odradek.network.protocol.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
     ScramCredentialDeletion,
 )
-from odradek.network.protocol.messages.describe_user_scram_credentials import (
-    DescribeUserScramCredentialsRequest,
-    UserName,
-)
-from odradek.network.sasl.scram_credential import BY_CODE, MAX_ITERATIONS, MECHANISMS, MIN_ITERATIONS
+from odradek.network.sasl.scram_credential import MAX_ITERATIONS, MECHANISMS, MIN_ITERATIONS
 
 _mechanism = click.option(
     "--mechanism",
@@ -43,14 +39,8 @@ def command() -> None:
 @bootstrap_option
 def list_(users: tuple[str, ...], bootstrap_server: str) -> None:
     """Show users with their SCRAM mechanisms and iteration counts. Default: all users."""
-    request = DescribeUserScramCredentialsRequest(users=[UserName(name=user) for user in users] or None)
     with cluster(bootstrap_server) as client:
-        answer = client.call_any(request)
-    check_code(answer.error_code, answer.error_message)
-    found = []
-    for result in answer.results:
-        check_code(result.error_code, result.error_message)
-        found += [(result.user, BY_CODE[info.mechanism].name, info.iterations) for info in result.credential_infos]
+        found = [(user, *pair) for user, own in list_users(client.call_any, users).items() for pair in own.items()]
     rows(("USER", "MECHANISM", "ITERATIONS"), found)
 
 

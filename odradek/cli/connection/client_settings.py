@@ -81,11 +81,14 @@ class ClientSettings:
                     raise self._invalid(key, error.message.rstrip(".")) from None
         return found
 
+    def java(self) -> dict[str, str]:
+        """All settings, under the names of Java clients. Raises OSError and ValueError."""
+        return with_java_keys(overlay(self.of_file, self.given))
+
     def security(self, client_id: str) -> SocketWrapper | None:
         """TLS and SASL for each connection; None for plain text. Raises CommandError."""
         try:
-            merged = overlay(self.of_file, self.given)
-            java = with_java_keys(merged)
+            merged, java = overlay(self.of_file, self.given), self.java()
             is_sasl = java.get("security.protocol", "").upper().startswith("SASL_")
             if is_sasl and "sasl.username" in merged and "sasl.mechanism" not in java:
                 raise ValueError("sasl.username needs sasl.mechanism: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")

@@ -151,7 +151,7 @@ def _schema_file(part: str) -> dict[str, Any] | None:
     if (file := given(f"{part}_schema_file")) is None:
         return None
     from odradek.cli.schemas.files import read_schema
-    from odradek.schemas.values import subject_and_version
+    from odradek.schemas.registry.subjects import subject_and_version
 
     named = given(f"{part}_schema") or "topic"
     if _ID.fullmatch(named) or subject_and_version(named)[0] != named:
@@ -165,8 +165,8 @@ def _encoder(registry: Registry, topic: str, part: str, option: str, content: di
     from odradek.cli.schemas.files import reference_advice, with_references
     from odradek.schemas.errors import RecordError, SchemaError, UnsupportedSchemaError
     from odradek.schemas.registry.admin import INVALID_SCHEMA, RefusedError
-    from odradek.schemas.registry.subjects import qualified
-    from odradek.schemas.values import ValueEncoder, subject_and_version
+    from odradek.schemas.registry.subjects import qualified, subject_and_version
+    from odradek.schemas.values import ValueEncoder
 
     named = given(f"{part}_schema") or "topic"
     subject, version = subject_and_version(named)

@@ -22,12 +22,13 @@ from odradek.cli.remote.copying import Copier
 from odradek.cli.remote.sources import GAPS_ADVICE, Source, SourcePartition, find_topic, read_source
 from odradek.cli.remote.target import TIERED, Target, check_retention, while_closed
 from odradek.cli.remote.verification import ARCHIVED, DAMAGED, MISSING, UNLISTED, Report
-from odradek.cli.terminal.config_texts import config_value, key_value, properties
+from odradek.cli.terminal.config_texts import key_value, properties
 from odradek.cli.terminal.option_types import Seconds
 from odradek.cli.terminal.output import is_for_people, item, note, output_option, rows, warn
 from odradek.cli.terminal.progress import ByteProgress
 from odradek.client.admin.topics import BROKER_DEFAULT
 from odradek.client.errors import CommandError
+from odradek.client.times import config_value
 from odradek.log.files.properties_text import parse_properties
 from odradek.log.remote.reader import Reader
 from odradek.log.remote.store.interface import Store, StoreError

@@ -6,18 +6,18 @@ import click
 from rich.filesize import decimal
 
 from odradek.cli.connection.client import bootstrap_option, cluster
-from odradek.cli.replicas.mover import Mover
+from odradek.cli.replicas.mover import AT_ONCE, Mover
+from odradek.cli.replicas.planning import require_holders, sized, takers
 from odradek.cli.replicas.reassign import ignore_space_option, throttle_option, warn_of_space
 from odradek.cli.replicas.reassignment_files import names, to_json
-from odradek.cli.replicas.sizes import Sizes, all_sizes, largest_sizes
+from odradek.cli.replicas.sizes import Sizes, all_sizes
 from odradek.cli.terminal.output import is_for_people, rows, say, warn
 from odradek.client.errors import CommandError
-from odradek.client.placement.balance import Broker, Placement, Plan, PlanError, drain_plan, make_plan
-from odradek.client.placement.fitted_plan import targets_of, with_room
-from odradek.client.placement.machines import ask_machines, brokers_for_plan, machine_of, named
+from odradek.client.placement.balance import Plan, PlanError, drain_plan, make_plan
+from odradek.client.placement.fitted_plan import targets_of
+from odradek.client.placement.machines import ask_machines, machine_of, named
 from odradek.client.placement.replicas import Placements, Replicas
 from odradek.client.placement.replicas import placements as read_placements
-from odradek.client.placement.space import read_space
 from odradek.client.refusals import check_code
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -28,7 +28,11 @@ from odradek.timer.plurals import counted
 _ROUNDS = 10
 
 _at_once_option = click.option(
-    "--at-once", default=50, show_default=True, type=click.IntRange(1), help="Number of partitions to move at a time."
+    "--at-once",
+    default=AT_ONCE,
+    show_default=True,
+    type=click.IntRange(1),
+    help="Number of partitions to move at a time.",
 )
 _dry_run_option = click.option(
     "--dry-run", is_flag=True, help="Only print the plan, in the format that `reassign execute` reads."
@@ -96,7 +100,7 @@ def _rebalance(bootstrap_server: str, throttle: int | None, at_once: int, dry_ru
     with cluster(bootstrap_server) as client:
         mover = Mover(client, "rebalance", at_once, throttle, ignores_space=ignore_space)
         found = read_placements(client)
-        _require_holders(found)
+        require_holders(found, found.targets, "rebalance")
         if found.running and not dry_run:
             found = read_placements(client, ended=mover.finish(found.running))
         plan = _balance(client, found, minds_room=False)
@@ -116,15 +120,10 @@ def _rebalance(bootstrap_server: str, throttle: int | None, at_once: int, dry_ru
     say(text, partitions=len(plan.changed), bytes=plan.bytes_moved)
 
 
-def _require_holders(found: Placements) -> None:
-    if down := {each for replicas in found.targets.values() for each in replicas} - found.metadata.brokers.keys():
-        raise CommandError(f"cannot rebalance without {named(down)}; start or decommission what is not running")
-
-
 def _balance(client: ClusterClient, found: Placements, *, minds_room: bool) -> Plan:
-    _require_holders(found)
+    require_holders(found, found.targets, "rebalance")
     try:
-        return make_plan(_takers(client, found, minds_room=minds_room), _sized(client, found.targets))
+        return make_plan(takers(client, found, minds_room=minds_room), sized(client, found.targets))
     except PlanError as error:
         raise CommandError(f"cannot rebalance: {error}") from None
 
@@ -235,10 +234,10 @@ def _drain(client: ClusterClient, found: Placements, drained: set[int], *, fill_
         raise CommandError(
             f"cannot move partitions that have no leader: {names(leaderless)}; start their brokers first"
         )
-    brokers = [each for each in _takers(client, found, minds_room=minds_room) if each.id not in drained]
+    brokers = [each for each in takers(client, found, minds_room=minds_room) if each.id not in drained]
     if not brokers:
         raise CommandError(f"cannot decommission {named(drained)}: no other broker is running to take its replicas")
-    placements = _sized(client, after)
+    placements = sized(client, after)
     empty = set() if fill_empty else {each.id for each in brokers}.difference(*after.values())
     racks = {each.rack for each in brokers if each.id not in empty}
     try:
@@ -256,16 +255,6 @@ def _drain(client: ClusterClient, found: Placements, drained: set[int], *, fill_
     if empty - filled:
         warn(f"no replica moves to the empty {named(empty - filled)}; --fill-empty changes that")
     return plan
-
-
-def _sized(client: ClusterClient, assignment: Replicas) -> list[Placement]:
-    sizes = largest_sizes(client)
-    return [Placement(*tp, list(replicas), sizes.get(tp, 0)) for tp, replicas in sorted(assignment.items())]
-
-
-def _takers(client: ClusterClient, found: Placements, *, minds_room: bool) -> list[Broker]:
-    brokers = brokers_for_plan(client, found.metadata)
-    return with_room(brokers, read_space(client, found.running)) if minds_room else brokers
 
 
 def _print(client: ClusterClient, plan: Plan, found: Placements) -> None:

@@ -17,6 +17,8 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.timer.clock import pause
 from odradek.timer.plurals import counted
 
+AT_ONCE = 50
+"""The partitions that move at a time, unless the user chooses."""
 DELETIONS_MS = 180_000
 """The longest wait for space. By default, a broker removes a deleted replica's files after a minute."""
 _LAG_MS = 5_000

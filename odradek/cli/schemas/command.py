@@ -20,8 +20,8 @@ from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry.admin import INVALID_SCHEMA, LATEST, Json, RefusedError, RegistryAdmin
 from odradek.schemas.registry.client import AVRO, JSON, PROTOBUF
 from odradek.schemas.registry.copying import Report, carry_out, plan_copy
+from odradek.schemas.registry.subjects import subject_and_version
 from odradek.schemas.registry.text import differences, readable, reference_lines
-from odradek.schemas.values import subject_and_version
 from odradek.timer.plurals import counted
 
 _F = TypeVar("_F", bound=Callable[..., Any])

@@ -6,7 +6,6 @@ import re
 from pathlib import Path
 
 from odradek.client.errors import CommandError
-from odradek.client.times import parse_duration
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.inputs.text_files import PROPERTIES, read_text
 
@@ -20,12 +19,6 @@ def key_value(text: str) -> tuple[str, str]:
     if not equals or not key.strip():
         raise CommandError(f"{text!r} is not KEY=VALUE", exit_code=2)
     return key.strip(), value
-
-
-def config_value(key: str, text: str) -> str:
-    """The value to send to a broker: for a key that ends in `.ms`, a duration such as `1h` becomes milliseconds."""
-    milliseconds = parse_duration(text.strip()) if key.endswith(".ms") else None
-    return text if milliseconds is None else str(milliseconds)
 
 
 def add_config(text: str) -> dict[str, str]:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.incremental_alter_configs import (
@@ -26,12 +27,21 @@ def describe_configs(
     names: list[str],
     keys: list[str] | None = None,
     timeout_ms: int | None = None,
+    *,
+    broker: int | None = None,
     **include: Any,
 ) -> list[Any]:
-    """The result for each resource, with its error code. A broker has to be described alone."""
+    """The result for each resource, with its error code. A broker has to be described alone.
+
+    `broker` is the one to ask, in place of any.
+    """
     resources = [DescribeConfigsResource(resource_type=kind, resource_name=n, configuration_keys=keys) for n in names]
     request = DescribeConfigsRequest(resources=resources, **include)
-    return _call(client, kind, names[0], request, timeout_ms).results if names else []
+    if not names:
+        return []
+    if broker is None:
+        return list(_call(client, kind, names[0], request, timeout_ms).results)
+    return list(client.call_broker(broker, request, timeout_ms).results)
 
 
 def alter_configs(
@@ -44,11 +54,38 @@ def alter_configs(
     validate_only: bool = False,
 ) -> tuple[int, str | None]:
     """Set configs, and delete those without a value. Returns the error code and message."""
-    configs = [AlterableConfig(name=k, config_operation=_DELETE if v is None else _SET, value=v) for k, v in changes]
-    resource = AlterConfigsResource(resource_type=kind, resource_name=name, configs=configs)
-    request = IncrementalAlterConfigsRequest(resources=[resource], validate_only=validate_only)
+    request = IncrementalAlterConfigsRequest(resources=[_resource(kind, name, changes)], validate_only=validate_only)
     (result,) = _call(client, kind, name, request, timeout_ms).responses
     return result.error_code, result.error_message
+
+
+def alter_many_configs(
+    client: ClusterClient, changes: Mapping[tuple[int, str], Mapping[str, str | None]], *, validate_only: bool = False
+) -> list[tuple[int, str | None]]:
+    """`alter_configs` for topics and groups, by kind and name, in one request. The results are in the same order."""
+    resources = [_resource(kind, name, values.items()) for (kind, name), values in changes.items()]
+    response = client.call_any(IncrementalAlterConfigsRequest(resources=resources, validate_only=validate_only))
+    results = {(it.resource_type, it.resource_name): (it.error_code, it.error_message) for it in response.responses}
+    return [results[each] for each in changes]
+
+
+def configured_groups(client: ClusterClient) -> set[str]:
+    """The groups that may have configs: those that exist, and with the features of Kafka 4 also all that have some."""
+    # Only here: producers and consumers import this module too, and a message class is slow to build.
+    from odradek.network.protocol.messages.list_client_metrics_resources import ListClientMetricsResourcesRequest
+    from odradek.network.protocol.messages.list_groups import ListGroupsRequest
+
+    found = {it.group_id for each in client.brokers() for it in client.call_broker(each, ListGroupsRequest()).groups}
+    try:
+        response = client.call_any(ListClientMetricsResourcesRequest(), max_version=1)
+    except UnsupportedVersion:
+        return found
+    return found | {each.name for each in response.client_metrics_resources if each.resource_type == GROUP_RESOURCE}
+
+
+def _resource(kind: int, name: str, changes: Iterable[tuple[str, str | None]]) -> AlterConfigsResource:
+    configs = [AlterableConfig(name=k, config_operation=_DELETE if v is None else _SET, value=v) for k, v in changes]
+    return AlterConfigsResource(resource_type=kind, resource_name=name, configs=configs)
 
 
 def _call(client: ClusterClient, kind: int, name: str, request: Request, timeout_ms: int | None) -> Any:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING
 
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -11,6 +12,9 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.clock import Clock, pause
+
+if TYPE_CHECKING:
+    from odradek.network.protocol.messages.create_topics import CreatableTopic
 
 BROKER_DEFAULT = -1
 TOPIC_PATIENCE_MS = 5_000
@@ -35,10 +39,26 @@ def create_topic(
 
     Raises ApiError with the controller's message.
     """
+    topic = new_topic(name, partitions, replication_factor, configs, replicas)
+    ((number, message),) = create_topics(client, [topic], timeout_ms)
+    code = ErrorCode.of(number)
+    if code and not (exist_ok and code is ErrorCode.TOPIC_ALREADY_EXISTS):
+        raise ApiError(code, f"{code.message} {name}" if code is ErrorCode.TOPIC_AUTHORIZATION_FAILED else message)
+    return not code
+
+
+def new_topic(
+    name: str,
+    partitions: int,
+    replication_factor: int,
+    configs: Iterable[tuple[str, str]],
+    replicas: Sequence[list[int]] = (),
+) -> CreatableTopic:
+    """A topic for `create_topics`, with the arguments of `create_topic`."""
     # Only here: producers and consumers import this module too, and a message class is slow to build.
     from odradek.network.protocol.messages import create_topics as messages
 
-    topic = messages.CreatableTopic(
+    return messages.CreatableTopic(
         name=name,
         num_partitions=partitions,
         replication_factor=replication_factor,
@@ -48,24 +68,36 @@ def create_topic(
         ],
         configs=[messages.CreatableTopicConfig(name=key, value=value) for key, value in configs],
     )
-    (result,) = client.call_controller(messages.CreateTopicsRequest(topics=[topic], timeout_ms=timeout_ms)).topics
-    code = ErrorCode.of(result.error_code)
-    if code and not (exist_ok and code is ErrorCode.TOPIC_ALREADY_EXISTS):
-        raise ApiError(
-            code, f"{code.message} {name}" if code is ErrorCode.TOPIC_AUTHORIZATION_FAILED else result.error_message
-        )
-    return not code
+
+
+def create_topics(
+    client: ClusterClient, topics: list[CreatableTopic], timeout_ms: int = 30_000, *, validate_only: bool = False
+) -> list[tuple[int, str | None]]:
+    """Create topics in one request, and return the error code and message of each, in order."""
+    from odradek.network.protocol.messages.create_topics import CreateTopicsRequest
+
+    request = CreateTopicsRequest(topics=topics, timeout_ms=timeout_ms, validate_only=validate_only)
+    results = {each.name: (each.error_code, each.error_message) for each in client.call_controller(request).topics}
+    return [results[each.name] for each in topics]
 
 
 def add_partitions(client: ClusterClient, name: str, count: int, timeout_ms: int = 30_000) -> None:
     """Grow a topic to `count` partitions. Raises ApiError with the controller's message, also if it has as many."""
+    ((code, message),) = grow_topics(client, {name: count}, timeout_ms)
+    if code:
+        raise ApiError(ErrorCode.of(code), message)
+
+
+def grow_topics(
+    client: ClusterClient, counts: Mapping[str, int], timeout_ms: int = 30_000, *, validate_only: bool = False
+) -> list[tuple[int, str | None]]:
+    """Grow topics to these numbers of partitions, and return the error code and message of each, in order."""
     from odradek.network.protocol.messages import create_partitions as messages
 
-    grown = messages.CreatePartitionsTopic(name=name, count=count, assignments=None)
-    request = messages.CreatePartitionsRequest(topics=[grown], timeout_ms=timeout_ms, validate_only=False)
-    (result,) = client.call_controller(request).results
-    if result.error_code:
-        raise ApiError(ErrorCode.of(result.error_code), result.error_message)
+    grown = [messages.CreatePartitionsTopic(name=name, count=count, assignments=None) for name, count in counts.items()]
+    request = messages.CreatePartitionsRequest(topics=grown, timeout_ms=timeout_ms, validate_only=validate_only)
+    results = {each.name: (each.error_code, each.error_message) for each in client.call_controller(request).results}
+    return [results[name] for name in counts]
 
 
 def default_replicas(client: ClusterClient, name: str) -> int:

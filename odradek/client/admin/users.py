@@ -2,9 +2,30 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
+from typing import Any
+
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.alter_user_scram_credentials import ScramCredentialUpsertion
+from odradek.network.protocol.messages.describe_user_scram_credentials import (
+    DescribeUserScramCredentialsRequest,
+    UserName,
+)
 from odradek.network.sasl.nonces import new_salt
-from odradek.network.sasl.scram_credential import MECHANISMS, MIN_ITERATIONS, salted_password
+from odradek.network.sasl.scram_credential import BY_CODE, MECHANISMS, MIN_ITERATIONS, salted_password
+
+
+def list_users(call: Callable[[Request], Any], names: Iterable[str] = ()) -> dict[str, dict[str, int]]:
+    """The iterations of each SCRAM mechanism of these users, or of all, as `call` learns them. Raises ApiError."""
+    response = call(DescribeUserScramCredentialsRequest(users=[UserName(name=name) for name in names] or None))
+    for each in (response, *response.results):
+        if each.error_code:
+            raise ApiError(ErrorCode.of(each.error_code), each.error_message)
+    return {
+        each.user: {BY_CODE[info.mechanism].name: info.iterations for info in each.credential_infos}
+        for each in response.results
+    }
 
 
 def new_password(

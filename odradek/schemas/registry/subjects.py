@@ -22,3 +22,10 @@ def acl_topic(subject: str) -> str:
     """The name of the topic resource whose ACLs govern a subject."""
     topic, _, suffix = subject.rpartition("-")
     return topic if topic and suffix in ("key", "value") else subject
+
+
+def subject_and_version(text: str) -> tuple[str, str]:
+    """The parts of ``SUBJECT[:VERSION]``. A subject may contain colons itself, as in ``:.eu:orders-value``."""
+    subject, _, version = text.rpartition(":")
+    is_version = version == "latest" or (version.isascii() and version.isdigit() and len(version) <= 10)
+    return (subject, version) if subject and is_version else (text, "latest")

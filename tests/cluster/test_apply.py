@@ -1,0 +1,352 @@
+"""`odradek apply` and `export` on Odradek, and on Apache Kafka 3.9 and 4. Each test has names of its own."""
+
+import pytest
+
+from odradek.client.admin.origins import Origin, write_origin
+from odradek.cluster_file.additions import add_missing
+from odradek.cluster_file.export import read_cluster
+from odradek.cluster_file.reading import parse_text
+from odradek.cluster_file.writing import to_text
+from odradek.network.client.connection_pool import ConnectionPool
+from tests.support.cluster_files import RISKY, guarded
+from tests.support.terminals import Output, running_command, terminal
+
+
+@pytest.fixture(scope="class")
+def site(request, tmp_path_factory, zookeeper):
+    kind = request.cls.KIND
+    with guarded(kind, tmp_path_factory.mktemp(kind), f"{zookeeper}/apply-{kind}") as found:
+        yield found
+
+
+@pytest.fixture
+def root(site, tmp_path):
+    return site.as_root(tmp_path)
+
+
+@pytest.fixture
+def sent(monkeypatch):
+    """The names of the requests that this process sends."""
+    names, call = [], ConnectionPool.call
+
+    def noting(self, address, message, *arguments, **more):
+        names.append(type(message).__name__.removesuffix("Request"))
+        return call(self, address, message, *arguments, **more)
+
+    monkeypatch.setattr(ConnectionPool, "call", noting)
+    return names
+
+
+class OnEveryBroker:
+    def test_a_second_run_finds_nothing_however_values_are_spelled(self, root):
+        root.ensure("""
+            topics:
+              spelled:
+                partitions: 02
+                replication-factor: 1
+                configs:
+                  retention.ms: 1w2d
+                  cleanup.policy: [delete, compact]
+                  min.cleanable.dirty.ratio: .50
+                  preallocate: FALSE
+                  segment.bytes: "+010000000"
+                  flush.ms: 9223372036854775807
+            users:
+              speller: {quotas: {producer_byte_rate: 1e6, request_percentage: 12.50}}
+            """)
+        assert not root.changes("""
+            topics:
+              spelled:
+                configs:
+                  retention.ms: 777600000
+                  cleanup.policy: compact, delete
+                  min.cleanable.dirty.ratio: 5e-1
+                  preallocate: false
+                  segment.bytes: 10000000
+                  flush.ms: 9223372036854775807
+            quotas:
+              - {user: speller, quotas: {producer_byte_rate: 1_000_000, request_percentage: 12.5}}
+            """)
+
+    def test_a_written_section_is_the_whole_truth_and_others_stay(self, site, root):
+        root.ensure("""
+            topics: {shared: {configs: {retention.ms: 1h, segment.ms: 1d}}, theirs: {configs: {segment.ms: 1d}}}
+            users:
+              ours: {produces: [shared, theirs], quotas: {producer_byte_rate: 5000, consumer_byte_rate: 5000}}
+              other: {consumes: {topics: shared, groups: "other-*"}}
+            """)
+        site.cluster.alter_configs(2, "shared", {"leader.replication.throttled.replicas": "0:1"})
+        assert not root.changes("{topics: {shared: , theirs: }, users: {ours: }}")
+        text = """
+            topics: {shared: {configs: {segment.ms: 1d}}}
+            users: {ours: {produces: [shared], quotas: {consumer_byte_rate: 5000}}}
+            """
+        assert root.changes(text) == [
+            ("shared", "retention.ms", "1h", None, False),
+            ("user ours", "producer_byte_rate", "5000", None, False),
+            ("User:ours", "allow write on topic theirs", "", None, True),
+        ]
+        root.ensure(text)
+        assert site.acls_of("User:ours") == {"topic shared: allow User:ours write from *"}
+        assert len(site.acls_of("User:other")) == 2
+        assert root.exported().topics["theirs"].configs == {"segment.ms": "86400000"}
+        assert "leader.replication.throttled.replicas=0:1" in root.run("topics", "describe", "shared").out
+        unnamed = root.apply(text, "--dry-run", "--json", "--list-unnamed").json["unnamed"]
+        assert {"kind": "topic", "name": "theirs"} in unnamed
+        assert {"kind": "principal", "name": "User:other"} in unnamed
+        assert {"shared", "User:ours", "user ours"}.isdisjoint(each["name"] for each in unnamed)
+
+    def test_risky_changes_are_marked_and_need_their_option(self, root):
+        root.ensure("""
+            topics: {risky: {partitions: 1, configs: {retention.ms: 30d, retention.bytes: 1000000}}, unguarded: }
+            users: {risker: {produces: risky, acls: [{topic: risky, operations: delete, permission: deny}]}}
+            """)
+        text = """
+            topics:
+              risky: {partitions: 2, configs: {retention.bytes: -1, cleanup.policy: compact, segment.ms: 1h}}
+              fresh:
+            users: {risker: {produces: [risky, unguarded, fresh], consumes: {topics: risky}}}
+            """
+        assert {attribute: is_risky for _, attribute, _, _, is_risky in root.changes(text)} == {
+            "": False,
+            "partitions": True,
+            "retention.ms": True,
+            "retention.bytes": False,
+            "cleanup.policy": True,
+            "segment.ms": False,
+            "allow write on topic unguarded": True,
+            "allow write on topic fresh": False,
+            "allow read on topic risky": False,
+            "deny delete on topic risky": True,
+        }
+        before = root.changes(text)
+        for refused in (root.apply(text, "--force"), root.apply(text, stdin=b"y\n")):
+            assert (refused.code, refused.err) == (
+                1,
+                "odradek: nothing was changed: to make the 5 risky changes, pass --allow-risky\n",
+            )
+        assert root.apply(text, "--allow-risky", stdin=b"n\n").code == 130
+        assert root.changes(text) == before
+        assert root.apply(text, "--allow-risky", stdin=b"y\n").code == 0
+        assert not root.changes(text)
+
+    def test_everything_is_checked_before_the_first_change(self, root):
+        root.ensure("topics: {wide: {partitions: 3}}")
+        done = root.apply(
+            """\
+            topics:
+              fine:
+              typo:
+                configs:
+                  retenton.ms: 1d
+              wide: {partitions: 2}
+              many: {replication-factor: 9}
+              a.b:
+              a_b:
+            users:
+              unborn: {password: {env: UNSET_PASSWORD}, produces: fine}
+            """,
+            *RISKY,
+        )
+        assert done.code == 1
+        for part in (
+            "cluster.yaml:5: topic typo: Unknown topic config name: retenton.ms (INVALID_CONFIG); did you mean retention.ms?",  # noqa: E501
+            "cluster.yaml:6: topic wide has 3 partitions, which cannot be reduced to 2",
+            "cluster.yaml:7: topic many: ",
+            "the topics a.b and a_b collide",
+            "user unborn needs a password, but the variable UNSET_PASSWORD has none",
+        ):
+            assert part in done.err
+        found = root.exported()
+        assert "fine" not in found.topics
+        assert "User:unborn" not in found.acls
+
+    def test_a_refusal_names_each_missing_acl_and_the_manuals_rights_suffice(self, site, root, tmp_path):
+        login = "users: {{ci: {{password: {{env: CI}}, acls: [{}]}}}}\ntopics: {{ci-old: }}"
+        text = """
+            topics: {ci-new: , ci-old: {partitions: 2, configs: {segment.ms: 1h}}}
+            users: {ci-app: {produces: ci-new, quotas: {producer_byte_rate: 9000}}}
+            """
+        ci, secrets = site.as_user(tmp_path, "ci", "s3cret"), {"CI": "s3cret"}
+
+        def missing(*acls):
+            root.ensure(login.format(", ".join(acls)), environment=secrets)
+            done = ci.apply(text, *RISKY)
+            assert (done.code, "nothing was changed" in done.err) == (1, True), done
+            return {each.partition("the login needs ")[2] for each in done.err.splitlines()} - {""}
+
+        assert missing() == {
+            "Describe on topic ci-new",
+            "Describe on topic ci-old",
+            "Describe on the cluster",
+            "DescribeConfigs on the cluster",
+        }
+        reader = (
+            "{topic: ci-*, operations: [describe, describe-configs]}",
+            "{cluster: true, operations: [describe, describe-configs]}",
+        )
+        assert missing(*reader) == {
+            "Create on topic ci-new",
+            "Alter on topic ci-old",
+            "AlterConfigs on topic ci-old",
+            "Alter on the cluster",
+            "AlterConfigs on the cluster",
+        }
+        assert len(ci.changes(text)) == 5
+        writer = "{topic: ci-*, operations: [create, alter, alter-configs]}, {cluster: true, operations: [alter, alter-configs]}"  # noqa: E501
+        root.ensure(login.format(writer), environment=secrets)
+        ci.ensure(text)
+
+    def test_everybody_and_the_running_login_lose_nothing_unasked(self, site, root, tmp_path):
+        root.ensure(
+            """
+            users:
+              "*": {consumes: {topics: public}}
+              keeper: {password: {env: P}, produces: kept, acls: [{cluster: true, operations: alter}]}
+            """,
+            environment={"P": "p"},
+        )
+        keeper, text = site.as_user(tmp_path, "keeper", "p"), "users: {'*': {acls: []}, keeper: {acls: }}"
+        done = keeper.ensure(text)
+        assert "User:keeper, which is this login, keeps 2 ACLs" in done.err
+        assert (len(site.acls_of("User:*")), len(site.acls_of("User:keeper"))) == (1, 2)
+        done = keeper.apply(text, *RISKY, "--revoke-from", "User:*", "--revoke-from", "User:keeper")
+        assert done.code == 0, done
+        assert not root.changes(text, "--revoke-from", "User:*", "--revoke-from", "User:keeper")
+
+    def test_a_changed_password_is_found_by_logging_in(self, site, root, tmp_path):
+        secret = root.write("first secret\r\n", "secrets/app.txt")
+        text = "users: {rotor: {password: {env: ROTOR}}, rotated: {password: {file: secrets/app.txt}}}"
+        root.ensure(
+            "users: {rotor: {password: {env: ROTOR}, acls: [{cluster: true, operations: alter}]}}",
+            environment={"ROTOR": "old"},
+        )
+        rotor = site.as_user(tmp_path, "rotor", "old")
+        outputs = [rotor.ensure(text, environment={"ROTOR": "old"})]
+        awkward = 'sec"ond\\ ; ünï=,'
+        secret.write_text(awkward, "utf-8")
+        assert rotor.changes(text) == [("rotated", "password", "(hidden)", "(hidden)", True)]
+        outputs.append(root.apply(text, *RISKY))
+        assert "not compared, because this listener has no SASL; --set-passwords sets it" in outputs[-1].err
+        assert "not compared, because the variable ROTOR has none" in outputs[-1].err
+        assert rotor.changes(text)
+        outputs.append(root.apply(text, "--force", "--set-passwords", environment={"ROTOR": "old"}))
+        outputs.append(rotor.apply(text, *RISKY, environment={"ROTOR": "new secret"}))
+        assert [each.code for each in outputs] == [0] * 4, outputs
+        assert not site.as_user(tmp_path, "rotor", "new secret").changes(text, environment={"ROTOR": "new secret"})
+        assert site.as_user(tmp_path, "rotated", awkward).run("topics", "list").code == 0
+        assert not any(word in each.out + each.err for each in outputs for word in (" secret", "ünï"))
+
+    def test_mechanisms_are_the_whole_truth_if_they_are_written(self, root):
+        secrets = {"environment": {"M": "m"}}
+        root.ensure(
+            "users: {two: {password: {env: M}, mechanisms: {SCRAM-SHA-256: 8192, SCRAM-SHA-512: 4096}}}", **secrets
+        )
+        assert not root.changes("users: {two: {password: {env: M}}}")
+        root.ensure("users: {two: {password: {env: M}, mechanisms: scram-sha-256}}", **secrets)
+        assert root.exported().users["two"].mechanisms == {"SCRAM-SHA-256": 8192}
+
+    def test_only_the_apis_of_the_written_sections_are_called(self, root, sent):
+        root.ensure("topics: {bare: {partitions: 1, replication-factor: 1}}")
+        assert set(sent) == {"Metadata", "CreateTopics"}
+        sent.clear()
+        root.ensure("users: {bare: {produces: bare}}")
+        assert set(sent) == {"Metadata", "DescribeAcls", "CreateAcls"}
+
+    def test_grants_come_before_revocations(self, root):
+        root.ensure("users: {mover: {produces: old, acls: [{topic: was-*, operations: all, permission: deny}]}}")
+        done = root.ensure("users: {mover: {produces: new, acls: [{topic: z, operations: all, permission: deny}]}}")
+        assert [each for each in done.out.splitlines() if each.startswith("done: ")] == [
+            "done: + acl User:mover: deny all on topic z",
+            "done: + acl User:mover: allow write on topic new",
+            "done: - acl User:mover: allow write on topic old",
+            "done: - acl User:mover: deny all on topic was-* (prefixed)",
+        ]
+
+    def test_an_export_changes_nothing(self, root):
+        root.ensure("""
+            topics: {"010": {configs: {retention.ms: 36h, min.cleanable.dirty.ratio: 0.00001}}}
+            principals:
+              "Group:no":
+                acls:
+                  - {group: "g*", pattern: literal, operations: [Read, DESCRIBE_CONFIGS], host: "::1"}
+                  - {transactional-id: "1:30*", operations: all, permission: deny}
+            quotas:
+              - {user: <default>, client-id: "null", quotas: {consumer_byte_rate: 70000000}}
+              - {ip: 192.0.2.1, quotas: {connection_creation_rate: 10}}
+            """)
+        path = root.export()
+        assert root.run("apply", path).out == "The cluster agrees with the files.\n"
+        assert "      retention.ms: 36h\n" in path.read_text()
+        assert "connection_creation_rate" in path.read_text()
+        assert root.run("export", path).code == 0
+        path.write_text("# edited")
+        assert "pass --force to overwrite it" in root.run("export", path).err
+        assert root.run("export", path.with_suffix(".json")).code == 0
+        assert root.run("apply", path.with_suffix(".json"), "--dry-run").code == 0
+
+    def test_groups_have_configs_where_the_brokers_know_them(self, root):
+        text = "groups: {patient: {configs: {consumer.session.timeout.ms: 50s}}}"
+        if self.KIND == "kafka":
+            assert "groups have configs only on Kafka 4" in root.apply(text, *RISKY).err
+            return
+        root.ensure(text)
+        assert root.exported().groups == {"patient": {"consumer.session.timeout.ms": "50000"}}
+        root.ensure("groups: {patient: {configs: }}")
+        assert root.exported().groups == {}
+
+    def test_additions_change_and_remove_nothing(self, site, root):
+        root.ensure("""
+            topics: {had: {partitions: 1, configs: {retention.ms: 1h, segment.ms: 1h}}}
+            users: {added: {produces: had, quotas: {producer_byte_rate: 1000}}}
+            """)
+        text = """
+            topics:
+              had: {partitions: 5, configs: {retention.ms: 2h, segment.jitter.ms: 5}}
+              got: {replication-factor: 3, configs: {min.insync.replicas: 2, vendor.setting: "1"}}
+            users:
+              added: {password: {env: X}, produces: got, quotas: {producer_byte_rate: 9, consumer_byte_rate: 9}}
+            """
+        wanted, warnings = parse_text(root.write(text).read_text(), "source"), []
+        with site.cluster.client() as client:
+            assert len(add_missing(client, wanted, warn=warnings.append)) == 4
+            assert add_missing(client, wanted, warn=lambda _: None) == []
+            found = read_cluster(client, ["had", "got"], in_effect=["cleanup.policy"], warn=warnings.append)
+        assert warnings == ["topic got: the config vendor.setting is left out, because the cluster does not know it"]
+        assert found.topics["got"].configs == {"min.insync.replicas": "1", "cleanup.policy": "delete"}
+        assert found.topics["had"].partitions == 1
+        assert found.topics["had"].configs.items() > {"retention.ms": "3600000", "segment.jitter.ms": "5"}.items()
+        assert {rule.name for rule in found.only_topics(["had", "got"]).acls["User:added"]} == {"had", "got"}
+        assert found.quotas["added", None, None] == {"producer_byte_rate": 1000, "consumer_byte_rate": 9}
+        assert "added" not in found.users
+        assert parse_text(to_text(found), "copy").acls == found.acls
+
+
+class TestOnOdradek(OnEveryBroker):
+    KIND = "odradek"
+
+    def test_a_topic_that_is_being_restored_is_skipped(self, site, root):
+        root.ensure("topics: {restored: {partitions: 2, configs: {retention.ms: -1}}}")
+        text = "topics: {restored: {partitions: 1, configs: {retention.ms: 1h}}, beside: }"
+        with site.cluster.client() as client:
+            write_origin(client, "restored", Origin(b"x" * 16, None, 0))
+            assert "topic restored and its schemas are skipped" in root.ensure(text).err
+            write_origin(client, "restored", Origin(b"x" * 16, (0, 0), 0))
+        assert root.changes(text.replace("partitions: 1,", "")) == [("restored", "retention.ms", "-1", "1h", True)]
+
+    def test_a_person_at_a_terminal_confirms_risky_changes(self, root):
+        root.ensure("topics: {asked: {partitions: 1}}")
+        arguments = ("apply", str(root.write("topics: {asked: {partitions: 2}}")), *root.options)
+        with terminal() as (keyboard, device), running_command(*arguments, stdin=device, stdout=device) as process:
+            assert Output(keyboard).wait_for(3)[0] == "~ topic asked: partitions 1 -> 2"
+            keyboard.write(b"y\n")
+            assert process.wait(60) == 0
+        assert root.exported().topics["asked"].partitions == 2
+
+
+class TestOnKafka3(OnEveryBroker):
+    KIND = "kafka"
+
+
+class TestOnKafka4(OnEveryBroker):
+    KIND = "kraft"
