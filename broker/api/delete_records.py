@@ -48,7 +48,7 @@ def _give_up(call: Call[DeleteRecordsRequest], asked: GiveUp) -> None:
     broker = call.broker
     assert broker.replica_manager.repairs is not None
     slots = broker.replica_manager.partitions
-    missing = only_copies.without_logs(slots.online()) if asked.is_for_missing else []
+    missing = only_copies.without_logs(slots.online(), broker.metadata_cache.snapshot) if asked.is_for_missing else []
     topics = {each.topic_partition.topic for each in missing} if asked.is_for_missing else {asked.topic}
     if not all(broker.authorizer.authorize(call.connection, Operation.DELETE, ResourceType.TOPIC, it) for it in topics):
         respond(GivenUp(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED))

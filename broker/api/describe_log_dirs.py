@@ -89,7 +89,8 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     if is_tagged(call.request) and manager.peers is not None:
         held = held_back(manager.log_manager, manager.partitions, manager.peers)
         outside = outside_replicas(manager.partitions.online())
-        lacking = (each.topic_partition for each in without_logs(manager.partitions.online()))
+        snapshot = broker.metadata_cache.snapshot
+        lacking = (each.topic_partition for each in without_logs(manager.partitions.online(), snapshot))
         missing = [MissingCopy(topic=topic, partition=number) for topic, number in lacking]
         response.unknown_tags = tags_of(HeldBack(partitions=list(held), outside=outside, missing=missing))
     if starts_scrub:

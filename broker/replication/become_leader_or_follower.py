@@ -28,6 +28,7 @@ from odradek.broker.replication.partitions import OFFLINE, OfflineSlot
 from odradek.broker.replication.replica import events
 from odradek.broker.replication.replica.state import GUARDED, UNGUARDED, OnlyCopy, may_lead
 from odradek.broker.replication.replica_manager import ReplicaManager
+from odradek.controller.elections.eligibility import is_restore_between
 from odradek.controller.elections.quorum import default_min_isr, settled_machines
 from odradek.log.directory.log_dir import Lane
 from odradek.log.errors import StorageError
@@ -83,7 +84,7 @@ class _Part:
     leaders: list[Partition] = field(default_factory=list)
     missing: list[TopicPartition] = field(default_factory=list)
     """Those whose only copy has just been found missing."""
-    is_alone: bool = False
+    needs_checkpoint: bool = False
 
 
 class ControllersRequest(Protocol):
@@ -202,23 +203,26 @@ class RoleChanges:
         if manager.repairs is not None:
             manager.repairs.look_at(each.topic_partition for each in (*part.leaders, *new_followers))
         part.reports = reports_of(part.reports.broker_epoch, part.asked)
-        part.is_alone = any(_is_alone(change.state, takes_reports) for change in (*leaders, *followers))
+        part.needs_checkpoint = any(_needs_checkpoint(change.state, takes_reports) for change in (*leaders, *followers))
         only_copies.announce(part.missing)
 
     def _withholds(self, part: _Part, change: _Change) -> bool:
-        """Whether the replica takes no role, because an empty log would replace the partition's only copy."""
-        replica, is_missing = change.partition.replica, only_copies.is_missing(change.partition, change.state)
-        if is_missing and replica.only_copy is OnlyCopy.UNAFFECTED:
-            part.missing.append(change.partition.topic_partition)
-        replica.only_copy = OnlyCopy.MISSING if is_missing else OnlyCopy.UNAFFECTED
-        return is_missing
+        """Whether the replica neither leads nor follows, because an empty log could replace the only copy."""
+        partition, state, _ = change
+        replica, found = partition.replica, only_copies.judge(partition, state, takes_reports=part.takes_reports)
+        if found is OnlyCopy.MISSING and replica.only_copy is not OnlyCopy.MISSING:
+            part.missing.append(partition.topic_partition)
+        if found is OnlyCopy.UNDECIDED and state.leader == NO_LEADER:
+            replica.take(events.LeaderGone(state.leader_epoch, 0))  # as a candidate, it reports only once
+        replica.only_copy = found
+        return found is not OnlyCopy.UNAFFECTED
 
     def _finish(self, part: _Part) -> None:
         """What follows without the state change lock."""
         self._manager.expect_followers(part.leaders)
         for partition in part.leaders:
             release_eligible(partition)
-        if part.is_alone:
+        if part.needs_checkpoint:
             self._manager.checkpoint_soon()
 
     def _finish_late(self, part: _Part) -> None:
@@ -233,6 +237,8 @@ class RoleChanges:
         if me in state.isr:
             if log is None and state.is_new and state.leader_epoch == 0:
                 finding = events.Finding.CREATED
+            elif log is None and is_restore_between(0, state.leader_epoch):
+                finding = events.Finding.MISSING
         elif log is None:
             finding = events.Finding.MISSING
         elif log.config.compact and me in state.adding_replicas:
@@ -459,10 +465,12 @@ class RoleChanges:
         manager.fetchers.remove(list(accepted))
         manager.log_dir_moves.stop(accepted)
         deleted: list[PartitionLog] = []
-        for tp, (_, delete) in accepted.items():
+        for tp, (leader_epoch, delete) in accepted.items():
             try:
                 if delete:
                     manager.remove_partition(tp)
+                if delete and leader_epoch >= 0:
+                    manager.doubts.note_reassigned(tp)
                 manager.delayed.check_produce_and_fetch(tp)
                 for is_future in (True, False) if delete else ():
                     if (log := manager.log_manager.async_delete(tp, is_future=is_future, checkpoint=False)) is not None:
@@ -474,11 +482,10 @@ class RoleChanges:
         manager.forget_topics({tp.topic for tp, (_, delete) in accepted.items() if delete})
 
 
-def _is_alone(state: LeaderAndIsrPartitionState, takes_reports: bool) -> bool:
-    """Whether only the checkpoint of its high watermark would show a later loss."""
-    if len(state.replicas) == 1:
-        return state.is_new
-    return takes_reports and (len(state.isr) == 1 or state.leader == NO_LEADER)
+def _needs_checkpoint(state: LeaderAndIsrPartitionState, takes_reports: bool) -> bool:
+    """Whether only a checkpoint would show a later loss: of a new log, or of records that no other replica has."""
+    is_unshared = len(state.isr) == 1 or state.leader == NO_LEADER
+    return state.is_new or (takes_reports and len(state.replicas) > 1 and is_unshared)
 
 
 def _code_of(error: Exception) -> ErrorCode:

@@ -296,7 +296,7 @@ class RequestBatch:
             verdict = ballot.verdict()
             standing.awaited = list(verdict.awaited)
             standing.ahead = [each for each in verdict.awaited if each in ballot.acknowledged]
-            standing.is_restored = state.eligibility.is_restored
+            standing.is_restored, standing.is_lost = state.eligibility.is_restored, verdict.is_lost
             if verdict.wait_ms is not None and set(verdict.awaited).isdisjoint(ballot.online):
                 standing.until_ms = self._context.ballots.timing.wall_ms() + verdict.wait_ms
             standing.fallback = ballot.fallback(is_forced=True)

@@ -8,6 +8,7 @@ share a machine count as one, because they lose the same records.
 |-----------------------------------------------------------------------|----------------------------------------------|
 | a follower has committed records that the last leader lacks           | the best replica that has them               |
 | a candidate is not in doubt                                           | the best, or an ISR member that continues it |
+| all replicas, but the candidates' logs are missing or empty           | none, unless another has a log to stand in   |
 | enough candidates to include a complete one, or all replicas          | the best of them                             |
 | otherwise                                                             | none: wait for the other replicas            |
 
@@ -106,6 +107,8 @@ class Verdict:
     awaited: tuple[int, ...] = ()
     wait_ms: int | None = None
     """How long the wait may still last, if it ends by itself."""
+    is_lost: bool = False
+    """No replica has the partition's log, so it waits for a disk, an operator or an unclean election."""
 
 
 @dataclass(frozen=True)
@@ -161,7 +164,9 @@ class Ballot:
         if (awaited := self._awaited()) and (left := self._left_for_others()) != 0:
             return Verdict(awaited=awaited, wait_ms=left)
         leader = self._best_in_doubt()
-        return Verdict() if leader in self.barred else Verdict(leader, (leader,))
+        if leader in self.barred:
+            return Verdict()
+        return Verdict(is_lost=True) if self._would_replace_log(leader) else Verdict(leader, (leader,))
 
     def unclean_wait(self) -> Verdict | None:
         """What an unclean election waits for, unless an operator asks for it."""
@@ -175,12 +180,16 @@ class Ballot:
         return Verdict(awaited=hopes) if hopes and not self._may_be_complete(self._heard) else None
 
     def fallback(self, *, is_forced: bool) -> int:
-        """The leader of an unclean election, or `NO_LEADER`. Only an operator elects a log that was lost whole."""
+        """The leader of an unclean election, or `NO_LEADER`.
+
+        While another replica may still have records, only an operator elects a log that was lost whole.
+        """
         if self.choice.leader != NO_LEADER:
             return self.choice.leader
         admitted = [each for each in self.reports if each not in self.barred]
         best = self._best(admitted) if admitted else NO_LEADER
-        if best != NO_LEADER and not (self.reports[best].doubt == Doubt.LOST and self._is_empty(best)):
+        is_hollow = best == NO_LEADER or (self.reports[best].doubt == Doubt.LOST and self._is_empty(best))
+        if self.choice.is_lost or not is_hollow:
             return best
         return next(iter(self.silent), best) if is_forced else NO_LEADER
 
@@ -332,6 +341,16 @@ class Ballot:
         return self._best(
             [leader, *(each for each in reports if reports[each].end_offset > reports[leader].end_offset)]
         )
+
+    def _would_replace_log(self, leader: int) -> bool:
+        """Whether a candidate's missing log may be the only one that has the records.
+
+        A `leader` that has lost its own and is no candidate has fetched just a part of them since.
+        """
+        heard = self._heard
+        if self._may_be_complete(heard) or not any(self.reports[each].lacks_log for each in heard):
+            return False
+        return self._is_empty(leader) or (all(map(self._is_empty, heard)) and not self._may_be_complete([leader]))
 
     def _has_lost_more(self, broker: int, other: int) -> bool:
         """Whether `broker` has lost earlier records that `other` has. A longer log does not make up for that."""

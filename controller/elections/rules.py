@@ -67,9 +67,12 @@ def elect_by_reports(ballot: Ballot, *, unclean_allowed: bool, is_forced: bool, 
     return Election(elected, live, unclean=True, is_by_reports=True)
 
 
-def elect_empty(state: PartitionState, online: Collection[int], *, record_recovery: bool) -> Election:
-    """The unclean election of a replica that lacks the partition's only copy, and is all of its ISR."""
-    if (leader := state.isr[0]) not in online:
+def elect_empty(
+    assignment: ReplicaAssignment, state: PartitionState, online: Collection[int], *, record_recovery: bool
+) -> Election:
+    """The unclean election for a partition whose only ISR member lacks its log. Any other replica is preferred."""
+    others = (each for each in assignment.origin if each in online and each not in state.isr)
+    if (leader := next(others, state.isr[0])) not in online:
         return Election(None)
     elected = _with_new_history(_elected_uncleanly(state, leader, record_recovery))
     return Election(elected, tuple(sorted(online)), unclean=True, is_by_reports=True)

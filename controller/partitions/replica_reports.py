@@ -113,7 +113,7 @@ def _to_remove(
         return [PartitionReplica(partition, state.leader)]
     if report.lacks_only_copy and broker == state.leader:
         return [PartitionReplica(partition, broker)]
-    if report.resigns and broker in state.isr:
+    if report.resigns and (broker in state.isr or report.lacks_log):  # that one follows only when it is told again
         logger.warning("Removing replica %d from the ISR of %s: it may have lost records", broker, partition)
         return [PartitionReplica(partition, broker)]
     return []

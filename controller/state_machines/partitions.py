@@ -12,7 +12,7 @@ from dataclasses import replace
 from odradek.controller.channel.request_batch import RequestBatch
 from odradek.controller.config import ControllerConfig
 from odradek.controller.context import ControllerContext
-from odradek.controller.elections.eligibility import Ballot
+from odradek.controller.elections.eligibility import Ballot, Verdict
 from odradek.controller.elections.rules import (
     Election,
     elect_by_reports,
@@ -44,6 +44,15 @@ Results = dict[TopicPartition, "PartitionState | Exception"]
 def one_by_one(elect: Callable[[TopicPartition, PartitionState], Election]) -> Rule:
     """The rule of an election that looks at one partition at a time."""
     return lambda states: {partition: elect(partition, state) for partition, state in states.items()}
+
+
+def _why_unled(partition: TopicPartition, verdict: Verdict) -> str:
+    if verdict.is_lost:
+        return f"No replica has the log of {partition}: mount the disks, or run `odradek log give-up --missing`"
+    return (
+        f"{partition} waits for replicas {list(verdict.awaited)}: no online replica is known to have every "
+        "acknowledged record"
+    )
 
 
 class StateChangeFailed(Exception):
@@ -137,7 +146,9 @@ class PartitionStateMachine:
                 elif item in missing and not allowed:
                     outcomes[item] = Election(None)
                 elif item in missing and item not in ballots:
-                    outcomes[item] = elect_empty(state, online[item], record_recovery=recovery)
+                    outcomes[item] = elect_empty(
+                        context.assignment(item), state, online[item], record_recovery=recovery
+                    )
                 elif item in ballots:
                     outcomes[item] = elect_by_reports(
                         ballots[item], unclean_allowed=allowed, is_forced=force_unclean, record_recovery=recovery
@@ -328,10 +339,7 @@ class PartitionStateMachine:
             elif self._lacks_only_copy(partition) and not outcome.is_by_reports:
                 results[partition] = StateChangeFailed(f"The only copy of {partition} is missing on its broker")
             elif (ballot := context.ballots.of(partition, states[partition])) and not outcome.is_by_reports:
-                results[partition] = StateChangeFailed(
-                    f"{partition} waits for replicas {list(ballot.verdict().awaited)}: no online replica is known to "
-                    "have every acknowledged record"
-                )
+                results[partition] = StateChangeFailed(_why_unled(partition, ballot.verdict()))
             elif outcome.state is None and partition in not_read:
                 retry.append(partition)
             elif outcome.state is None:

@@ -9,7 +9,7 @@ the next one tell a log that is missing from one that was never created.
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from odradek.log.files.checkpoint import fsync_directory, read_checked, write_checked
@@ -85,18 +85,27 @@ def write_losses(directory: str, lost: Collection[TopicPartition]) -> None:
 
 
 def read_losses(directory: str) -> set[TopicPartition]:
-    return {TopicPartition(topic, int(number)) for topic, number in map(str.split, _lines(directory, LOSSES_FILE))}
+    return _partitions(_lines(directory, LOSSES_FILE))
 
 
-def write_run(directory: str, broker_epoch: int, directories: int) -> None:
-    """`directories` is the number of log directories that the run has. Raises `OSError`."""
-    write_checked(os.path.join(directory, RUN_FILE), [str(broker_epoch), str(directories)])
+def write_run(directory: str, broker_epoch: int, directories: int, had: Iterable[TopicPartition]) -> None:
+    """Records a run, its number of log directories, and the logs that it has `had` in this one. Raises `OSError`."""
+    logs = (f"{topic} {number}" for topic, number in sorted(had))
+    write_checked(os.path.join(directory, RUN_FILE), [str(broker_epoch), str(directories), *logs])
+
+
+def logs_of_run(directory: str) -> set[TopicPartition]:
+    return _partitions(_lines(directory, RUN_FILE)[2:])
 
 
 def are_all_of_run(directories: Collection[str], broker_epoch: int | None) -> bool:
     """Whether these include every log directory that the run with this broker epoch had."""
-    records = [lines for each in directories if (lines := _lines(each, RUN_FILE))[:1] == [str(broker_epoch)]]
+    records = [lines[:2] for each in directories if (lines := _lines(each, RUN_FILE))[:1] == [str(broker_epoch)]]
     return [str(broker_epoch), str(len(records))] in records
+
+
+def _partitions(lines: Iterable[str]) -> set[TopicPartition]:
+    return {TopicPartition(topic, int(number)) for topic, number in map(str.split, lines)}
 
 
 def _lines(directory: str, name: str) -> list[str]:

@@ -135,6 +135,8 @@ class Report(Struct):
     history: int = int8(tag=1)
     lacks_only_copy: bool = boolean(tag=2)
     """No other replica has the partition's records, and its own log is missing. Only an unclean election ends that."""
+    lacks_log: bool = boolean(tag=3)
+    """Its log is missing, and it creates none until it follows a leader, is elected, or an operator gives it up."""
 
 
 class TopicMinIsr(Struct):
@@ -303,6 +305,8 @@ class Standing(Message, flexible=0):
     """ZooKeeper has gone back to a backup, so any replica may have the latest records."""
     until_ms: int = int64(default=-1, tag=2)
     """When the wait ends by itself, by the controller's clock."""
+    is_lost: bool = boolean(tag=3)
+    """All replicas have reported, and none has the partition's log."""
 
 
 class Isolated(Message, flexible=0):

@@ -279,8 +279,8 @@ def _ask_of_scrub(client: ClusterClient, broker: int, request: DescribeLogDirsRe
 @click.option(
     "--missing",
     is_flag=True,
-    help="In place of TOPIC:PARTITION, give up every partition whose only copy is missing on its running broker, "
-    "including the internal ones. They start with empty logs.",
+    help="In place of TOPIC:PARTITION, give up every partition whose log is missing on all its brokers, including the "
+    "internal ones. They start with empty logs. The brokers must be running.",
 )
 def give_up(partition: str | None, bootstrap_server: str, force: bool, missing: bool) -> None:
     """Give up the damaged offsets of a partition that no replica has intact, so that consumers can continue.

@@ -366,6 +366,7 @@ def test_under_an_earlier_controller_a_follower_sets_the_records_aside(orders, t
     orders.stop_in_order(2, 1)
     orders.wipe(1)
     orders.bring_back(1)
+    eventually(lambda: "Gave up" in run("log", "give-up", "--missing", "-b", orders.brokers[1].address).out)
     orders.wait_led({1})
     orders.acknowledged, given_up = [], orders.acknowledged
     orders.bring_back(2)

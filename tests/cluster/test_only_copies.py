@@ -22,6 +22,7 @@ SETTINGS = {
     "transaction.state.log.replication.factor": "1",
     "transaction.state.log.min.isr": "1",
 }
+TOPIC_ZNODE = "/brokers/topics/orders"
 UNCLEAN = "unclean.leader.election.enable"
 
 
@@ -56,8 +57,8 @@ class Site(Cluster):
         """Returns the record's offset, once the partition takes it."""
 
         def written():
-            response = wire.produce(self.owner, topic, wire.batch([b"record"]))
-            return not response.error_code and [response.base_offset]
+            responses = (wire.produce(each, topic, wire.batch([b"record"])) for each in self.brokers)
+            return [each.base_offset for each in responses if not each.error_code]
 
         return eventually(written, self.owner.log_tail)[0]
 
@@ -213,3 +214,53 @@ def test_under_another_controller(make_site, tmp_path, controller):
     site.delete("unwanted")
     assert site.run(command).code == 0
     assert site.write("orders") == 0
+
+
+def test_three_brokers_start_on_unmounted_disks(make_site):
+    site = make_site("odradek", "odradek", "odradek")
+    site.begin()
+    site.create_topic("orders", [[2, 1, 0]])
+    assert site.write("orders") == 0
+
+    def restart_all(change):
+        for broker in site.brokers:
+            assert broker.stop() == 0
+        for broker in site.brokers:
+            change(broker)
+        site.start()
+
+    def mount(broker):
+        shutil.rmtree(broker.data)
+        (broker.directory / "unmounted").rename(broker.data)
+
+    restart_all(lambda broker: broker.data.rename(broker.directory / "unmounted"))
+    site.wait_missing("orders")
+    restart_all(mount)
+    assert site.write("orders") == 1
+    restart_all(lambda broker: shutil.rmtree(broker.data))
+    done = site.run(site.wait_missing("orders"))
+    assert (done.code, site.write("orders")) == (0, 0), done.err
+
+
+def test_health_names_the_broker_that_a_restored_assignment_lacks(make_site):
+    site = make_site("odradek", "odradek", "odradek")
+    site.begin()
+    holder = site.brokers[0]
+    site.create_topic("orders", [[2, 1]])
+    with zookeeper_client(site.zookeeper) as zk:
+        backup = {path: zk.get(path)[0] for path in (TOPIC_ZNODE, f"{TOPIC_ZNODE}/partitions/0/state")}
+        site.reassign("orders", 0, [0])
+        assert site.write("orders") == 0
+        eventually(lambda: not any((each.data / "orders-0").exists() for each in site.brokers[1:]))
+        site.stop()
+        for path, data in backup.items():
+            zk.set(path, data)
+    assert run("cluster", "mark-restored", "--zookeeper", site.zookeeper).code == 0
+    site.start()
+    site.wait_missing("orders")
+    assert f"orders-0 in {holder.data} on broker 0" in site.health()[1]
+    site.stop()
+    for broker in site.brokers[1:]:
+        shutil.copytree(holder.data / "orders-0", broker.data / "orders-0")
+    site.start()
+    assert site.write("orders") == 1

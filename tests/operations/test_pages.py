@@ -232,7 +232,9 @@ def test_storage_recovery(cluster):
 
 
 def test_lost_zookeeper(cluster):
+    cluster.shell("odradek topics create retired && echo record | odradek produce retired")
     cluster.follow(page_text("lost-zookeeper.md", "Backing up"))
+    cluster.shell("odradek topics delete retired")
     cluster.shell("odradek configs set --topic orders max.message.bytes=777777")
     cluster.follow(page_text("lost-zookeeper.md"))
     assert "777777" not in cluster.shell("odradek topics describe orders")

@@ -74,7 +74,7 @@ class Site:
         del self.values[uploaded:]
 
     def start_empty(self):
-        """For a partition with one replica, after `forget_disks`."""
+        """After `forget_disks`."""
         self.cluster.start()
         eventually(lambda: "odradek log give-up --missing" in " ".join(self.health().out.split()))
         assert run("log", "give-up", "--missing", "-b", self.cluster.bootstrap).code == 0
@@ -318,7 +318,7 @@ def test_all_disks_are_lost_and_the_backup_of_zookeeper_is_three_elections_old(s
     it.cluster.elect(TOPIC, 0)
     it.fill().forget_disks()
     it.restore(backup)
-    it.cluster.start()
+    it.start_empty()
     wait_in_sync(it.cluster, TOPIC)
     it.cluster.elect(TOPIC, 0)  # either of the empty replicas may have been elected
     eventually(lambda: wire.list_offset(it.first, TOPIC, -1).offset == len(it.values), it.first.log_tail)

@@ -24,6 +24,7 @@ from odradek.log.partition.start.events import Inherited
 from odradek.log.recovery.last_run import (
     StoppedLog,
     are_all_of_run,
+    logs_of_run,
     read_clean_stop,
     read_losses,
     write_clean_stop,
@@ -51,7 +52,9 @@ class Doubts:
         self._storing = {path: TracedLock() for path in logs.log_dirs}
         self._stored_losses: dict[str, set[TopicPartition]] = {}
         self._broker_epoch = -1
-        self._stored_epochs: dict[str, int] = {}
+        self._stored_runs: dict[str, tuple[int, set[TopicPartition]]] = {}
+        self._reassigned: set[TopicPartition] = set()
+        """The logs that this run has deleted for a reassignment, which a restore of ZooKeeper can take back."""
 
     def load(self, high_watermarks: HighWatermarkCheckpoints, resumed: Resumed, snapshot: MetadataSnapshot) -> None:
         """Before the first LeaderAndIsr. `snapshot` has the partitions that existed when this broker registered."""
@@ -61,14 +64,16 @@ class Doubts:
         self._stored_losses = {path: read_losses(path) for path in logs.live_log_dirs}
         self.note_registration(resumed.broker_epoch)
         has_same_disks = are_all_of_run(logs.live_log_dirs, resumed.last_epoch)
-        had_logs = high_watermarks.found().union(*self._stored_losses.values())
+        had_logs = high_watermarks.found().union(*self._stored_losses.values(), *map(logs_of_run, logs.live_log_dirs))
         for topic, partitions in snapshot.topics.items():
             for number, metadata in partitions.items():
                 tp = TopicPartition(topic, number)
-                # The last run may have ended before it created the log of a new partition.
-                may_be_new = has_same_disks and len(metadata.replicas) == 1 and tp not in had_logs
-                if logs.broker_id in metadata.replicas and not may_be_new:
+                if logs.broker_id not in metadata.replicas:
+                    continue
+                if not has_same_disks or tp in had_logs:
                     self._pending[tp] = Doubt.LOST
+                elif len(metadata.replicas) > 1:  # the last run may have ended before it created a new partition's log
+                    self._pending[tp] = Doubt.UNSURE
         for log in logs.all_logs():
             if log.is_future:
                 continue
@@ -106,7 +111,12 @@ class Doubts:
 
     def take(self, tp: TopicPartition) -> Started:
         """Under the state change lock, when the partition gets its slot or is deleted."""
+        self._reassigned.discard(tp)
         return Started(self._pending.pop(tp, Doubt.NONE), self._histories.pop(tp, History.OWN))
+
+    def note_reassigned(self, tp: TopicPartition) -> None:
+        """Remembers that the partition has had a log here. Call it under the state change lock, after `take`."""
+        self._reassigned.add(tp)
 
     def is_stored_loss_over(self, tp: TopicPartition) -> bool:
         return any(tp in lost for lost in self._stored_losses.values()) and self._doubt_now(tp) is not Doubt.LOST
@@ -120,6 +130,9 @@ class Doubts:
             with self._partitions.state_change_lock:
                 online = self._partitions.online()
                 known = self._pending | {each.topic_partition: lasting_doubt(each.replica.state) for each in online}
+                had = self._reassigned | {
+                    log.topic_partition for log in self._logs.all_logs() if log.parent_dir == path
+                }
             lost = {tp for tp, doubt in known.items() if doubt is Doubt.LOST}
             if path not in self._stored_losses or path not in self._logs.live_log_dirs:
                 return
@@ -130,10 +143,10 @@ class Doubts:
             except OSError as error:
                 self._logs.report_failure(path, f"recording which logs have lost records: {error}")
                 return
-            if self._stored_epochs.get(path) != (epoch := self._broker_epoch):
+            if self._stored_runs.get(path) != (run := (self._broker_epoch, had)):
                 with suppress(OSError):  # without the record, the next start takes every absent log for lost
-                    write_run(path, epoch, len(self._logs.log_dirs))
-                    self._stored_epochs[path] = epoch
+                    write_run(path, run[0], len(self._logs.log_dirs), had)
+                    self._stored_runs[path] = run
 
     def store(self, broker_epoch: int, directory: str, closed: Iterable[PartitionLog]) -> None:
         """At the clean stop of a log directory. Raises `OSError`."""

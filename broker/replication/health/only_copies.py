@@ -1,7 +1,8 @@
 """Keeps an empty log from replacing a partition's only copy, as after a start on a disk that is not mounted.
 
-The replica creates no log and takes no role, under any controller. One that reads its report also leaves the partition
-without a leader. That ends with a start that finds the log, an unclean election, `give_up`, or the topic's deletion.
+The replica creates no log, and neither leads nor follows, under any controller. One that reads its report takes it out
+of the ISR, and leaves the partition without a leader unless another replica has the log. That ends with a start that
+finds the log, an unclean election, `give_up`, or the topic's deletion.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable, Sequence
 
+from odradek.broker.cluster.metadata_cache import NO_LEADER, MetadataSnapshot
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.replica.state import OnlyCopy
 from odradek.controller.topic_names import TRANSACTION_TOPIC
@@ -23,18 +25,25 @@ logger = logging.getLogger("broker.replication.replica_manager")
 _NAMED = 10
 
 
-def is_missing(partition: Partition, state: LeaderAndIsrPartitionState) -> bool:
-    """Whether the replica must do without a log. Call it once the replica has been told `state`."""
+def judge(partition: Partition, state: LeaderAndIsrPartitionState, *, takes_reports: bool) -> OnlyCopy:
+    """Returns `UNAFFECTED` unless the replica must do without a log. Call it once the replica has been told `state`."""
     replica, logs, me = partition.replica, partition.environment.log_manager, partition.environment.broker_id
     if replica.state.doubt is not Doubt.LOST or replica.only_copy is OnlyCopy.GIVEN_UP:
-        return False
+        return OnlyCopy.UNAFFECTED
     if logs.get_log(partition.topic_partition) is not None:
-        return False
+        return OnlyCopy.UNAFFECTED
     if logs.offline_log_dirs and replica.only_copy is OnlyCopy.UNAFFECTED:
-        return False  # no log is created then either, and the controller hears of a storage error
-    guidance = carried(state, Guidance) or Guidance()
-    is_alone = {*state.isr, *set(state.replicas).difference(state.adding_replicas)} == {me}
-    return is_alone and not (guidance.has_eligible or guidance.is_chosen or _may_start_empty(partition))
+        return OnlyCopy.UNAFFECTED  # no log is created then either, and the controller hears of a storage error
+    guidance, is_guarded = carried(state, Guidance) or Guidance(), replica.state.guidance.is_guarded
+    if guidance.is_chosen or _may_start_empty(partition):
+        return OnlyCopy.UNAFFECTED
+    compared = set(state.replicas).difference(state.adding_replicas) if is_guarded else set()
+    if compared.union(state.isr) == {me} and not guidance.has_eligible:
+        return OnlyCopy.MISSING
+    if not takes_reports:
+        return OnlyCopy.MISSING if state.leader == me else OnlyCopy.UNAFFECTED
+    is_compared = is_guarded and state.leader == NO_LEADER and me not in state.adding_replicas
+    return OnlyCopy.UNDECIDED if is_compared or me in state.isr else OnlyCopy.UNAFFECTED
 
 
 def _may_start_empty(partition: Partition) -> bool:
@@ -55,13 +64,17 @@ def announce(missing: Sequence[TopicPartition]) -> None:
         )
 
 
-def without_logs(partitions: Iterable[Partition]) -> list[Partition]:
-    """Those whose only copy is missing, until they have an empty log."""
-    return [each for each in partitions if each.replica.only_copy is not OnlyCopy.UNAFFECTED]
+def without_logs(partitions: Iterable[Partition], snapshot: MetadataSnapshot) -> list[Partition]:
+    """The replicas whose log is missing and that no other can stand in for, until they have an empty log."""
+    lost = {tp for tp, standing in snapshot.standings.items() if standing.is_lost}
+    lacking = (each for each in partitions if each.replica.only_copy is not OnlyCopy.UNAFFECTED)
+    return [
+        each for each in lacking if each.replica.only_copy is not OnlyCopy.UNDECIDED or each.topic_partition in lost
+    ]
 
 
 def give_up(partitions: Iterable[Partition]) -> None:
-    """Under the state change lock. The next LeaderAndIsr request creates their logs."""
-    for each in without_logs(partitions):
+    """Lets these replicas create empty logs at the next LeaderAndIsr request. Call it under the state change lock."""
+    for each in (it for it in partitions if it.replica.only_copy is not OnlyCopy.UNAFFECTED):
         logger.warning("%s: its records are given up, and it starts with an empty log", each.topic_partition)
         each.replica.only_copy = OnlyCopy.GIVEN_UP

@@ -87,6 +87,8 @@ def _report(partition: Partition) -> Report:
     report.resigns, report.history = resigns(own), own.history
     if log is None:
         report.lacks_only_copy = partition.replica.only_copy is OnlyCopy.MISSING
+        report.lacks_log = partition.replica.only_copy is OnlyCopy.UNDECIDED
+        report.resigns |= report.lacks_log and own.is_in_isr
         return report
     start, end = log.log_start_offset, log.log_end_offset
     if log.gap_offset is not None and log.gap_offset >= partition.environment.log_manager.first_dirty_offset(log):

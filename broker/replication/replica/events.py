@@ -17,7 +17,7 @@ class Finding(Enum):
     CREATED = auto()
     """The partition is new, so an empty log is complete."""
     MISSING = auto()
-    """There is none, and the replica is not in the ISR."""
+    """There is none, and the replica is not in the ISR, or the partition is from a backup of ZooKeeper."""
     REASSIGNED = auto()
     """It is compacted and of an earlier assignment, for which no cleaner has waited."""
 

@@ -58,10 +58,13 @@ class Drain(Enum):
 
 
 class OnlyCopy(Enum):
-    """Of a replica that no other can stand in for: see `health/only_copies.py`."""
+    """Whether a replica does without a log, because its own may be the only copy: see `health/only_copies.py`."""
 
     UNAFFECTED = auto()
     MISSING = auto()
+    """No other replica can stand in for it."""
+    UNDECIDED = auto()
+    """The controller finds out whether another replica can."""
     GIVEN_UP = auto()
 
 

@@ -313,6 +313,7 @@ def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> di
             }
             for broker, each in picture.outside
         ],
+        "unused_logs": [{**each._asdict(), "partition": str(each.partition)} for each in picture.unused_logs],
         "under_replicated": list(map(str, picture.under_replicated)),
         "under_min_isr": list(map(str, picture.under_min_isr)),
         "not_preferred": list(map(str, picture.not_preferred)),

@@ -9,11 +9,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import IntEnum
 
 from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.broker.config.dynamic.view import Source
+from odradek.cli.cluster.unused_logs import REMEDY, UnusedLog, unused_logs
 from odradek.cli.replicas.log_dirs import directories_of, held_back_on
 from odradek.client.admin.configs import describe_configs
 from odradek.client.admin.damage import Damaged, damage_lines, damaged, unchecked
@@ -163,6 +165,7 @@ class Picture:
     isolated: list[int] = field(default_factory=list, kw_only=True)
     missing_copies: dict[int, list[TopicPartition]] = field(default_factory=dict, kw_only=True)
     """By broker: the partitions whose only copy it should have, and lacks."""
+    unused_logs: list[UnusedLog] = field(default_factory=list, kw_only=True)
     machines: Machines = field(default_factory=Machines, kw_only=True)
 
     @property
@@ -285,6 +288,10 @@ def look(client: ClusterClient) -> Picture:
                 ends.setdefault(tp, {})[broker] = end
         except (ApiError, CommandError, ConnectionFailed):
             picture.silent = sorted({*picture.silent, broker})
+    missing = set[TopicPartition]().union(*picture.missing_copies.values())
+    for broker in sorted(metadata.brokers.keys() - set(picture.silent)):
+        with suppress(CommandError, ConnectionFailed):
+            picture.unused_logs += unused_logs(client, broker, partitions, missing)
     picture.machines, moving = ask_machines(client, answers), set(picture.reassigning)
     picture.on_one_machine = [
         tp for tp, it in partitions.items() if tp not in moving and picture.machines.is_shared(it.replicas)
@@ -316,6 +323,8 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
         tell(Severity.CRITICAL, f"{counted(len(picture.offline), 'partition')} without a leader", picture.offline)
     for line in (*_missing_lines(picture), *summary(waits(picture.metadata))):
         tell(Severity.CRITICAL, line)
+    if picture.unused_logs:
+        tell(Severity.CRITICAL, REMEDY, sorted(picture.unused_logs))
     for is_served, line in damage_lines(picture.damage):
         tell(Severity.CRITICAL if is_served else Severity.WARNING, line)
     for line in picture.unchecked:

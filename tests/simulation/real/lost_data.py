@@ -312,8 +312,15 @@ def followers_set_aside_under_a_controller_that_takes_no_reports(site):
     site.stop(2, 3, 1)
     site.wipe()
     site.start(1, 2, 3)
+    _give_up_the_leaders_log(site)
     site.settle(1, 2, 3)
     site.check_set_aside(site.values, 2, 3)
+
+
+def _give_up_the_leaders_log(site):
+    site.cluster.runtime.run_for(500)
+    assert site.lacks_only_copy(1)
+    site.give_up_missing(1)
 
 
 def _forget_high_watermarks(site, *numbers):
@@ -346,6 +353,7 @@ def followers_with_a_stale_high_watermark_set_aside_in_a_mixed_cluster(site):
     _forget_high_watermarks(site, 2, 3)
     site.start(1)
     site.wait(lambda: site.state.isr == (1,))
+    _give_up_the_leaders_log(site)
     site.start(2, 3)
     site.settle(1, 2, 3)
     site.check_set_aside(site.values, 2, 3)

@@ -18,6 +18,7 @@ from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsRequest,
     DeleteRecordsTopic,
 )
+from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
@@ -25,7 +26,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
 )
 from odradek.network.protocol.messages.metadata import MetadataRequest
-from odradek.network.protocol.replica_tags import MARK, Standing, carried
+from odradek.network.protocol.replica_tags import MARK, GiveUp, HeldBack, Standing, carried, tags_of
 from tests.campaign.tiered.leftovers import reassignment
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.client import Client
@@ -124,6 +125,16 @@ class Site:
     def standing(self, broker=4):
         response = self.ask(broker, MetadataRequest(topics=None, unknown_tags=MARK), 12)
         return carried(response.topics[0].partitions[0], Standing) or Standing()
+
+    def lacks_only_copy(self, number):
+        """What `odradek cluster health` asks."""
+        return bool(
+            carried(self.ask(number, DescribeLogDirsRequest(topics=[], unknown_tags=MARK), 4), HeldBack).missing
+        )
+
+    def give_up_missing(self, *numbers):
+        for number in numbers:
+            self.ask(number, DeleteRecordsRequest(unknown_tags=tags_of(GiveUp(is_for_missing=True))), 2)
 
     def log(self, number):
         return self.cluster.brokers[number].server.log_manager.get_log(TP)

@@ -10,6 +10,7 @@ from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
 
+from odradek.broker.replication.health.only_copies import without_logs
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import decode_config, decode_controller, decode_topic
 from odradek.log.files.checkpoint import START_CHECKPOINT
@@ -317,14 +318,21 @@ class Recovery:
                 broker.start()
         if not self.cluster.runtime.run(lambda: all(each.serving for each in brokers), REST_MS):
             raise InvariantBroken(Invariant.RESTART, f"a broker cannot start: {[each.failed for each in brokers]}")
-        if len(brokers) == 1 and self.cluster.state_of(PARTITION) is not None:
-            self._give_up_if_missing(brokers[0])
+        if self.cluster.state_of(PARTITION) is not None:
+            self._give_up_if_missing(brokers)
 
-    def _give_up_if_missing(self, broker: SimBroker) -> None:
-        """The operator runs `odradek log give-up --missing`."""
-        manager = broker.server.context.replica_manager
-        if manager.log_manager.get_log(PARTITION) is None:
-            self._until("the partition has no replica", lambda: manager.partitions.get(PARTITION))
+    def _give_up_if_missing(self, brokers: list[SimBroker]) -> None:
+        """The operator runs `odradek log give-up --missing`, once the controller has heard all replicas."""
+        managers = [each.server.context.replica_manager for each in brokers]
+
+        def is_missing() -> bool:
+            return any(without_logs(each.partitions.online(), each.metadata_cache.snapshot) for each in managers)
+
+        def have_logs() -> bool:
+            return all(each.log_manager.get_log(PARTITION) for each in managers)
+
+        self.cluster.runtime.run(lambda: have_logs() or is_missing(), 2_000)
+        for broker in brokers if is_missing() else ():
             self._ask(broker, DeleteRecordsRequest(unknown_tags=tags_of(GiveUp(is_for_missing=True))), 2)
 
     def _stop(self, brokers: list[SimBroker], is_clean: bool) -> None:

@@ -20,6 +20,7 @@ from odradek.network.protocol.messages.create_topics import (
     CreatableTopicConfig,
     CreateTopicsRequest,
 )
+from odradek.network.protocol.messages.delete_records import DeleteRecordsRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
@@ -32,6 +33,7 @@ from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequestTopic,
 )
 from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
+from odradek.network.protocol.replica_tags import GiveUp, tags_of
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.client import Client
 from tests.simulation.tiered.backups import files_of, restore_files, restore_znodes, znodes_of
@@ -251,6 +253,9 @@ def test_offsets_are_not_reused_when_the_disks_are_lost_and_zookeeper_has_the_to
     site.create("plain", {})
     backup = site.backup() | {"/config/topics/t": json.dumps({"version": 1, "config": {}}).encode()}
     site.restore(backup, lost=(2, 3))
+    site.cluster.runtime.run_for(500)
+    for number in (2, 3):
+        site.ask(number, DeleteRecordsRequest(unknown_tags=tags_of(GiveUp(is_for_missing=True))), 2)
 
     def error_of(topic):
         leader = site.cluster.state_of(TopicPartition(topic, 0)).leader
