@@ -14,7 +14,7 @@ _TIME_INDEX_ENTRY_BYTES = 12
 BY_MACHINES = 0
 """As `min_insync_replicas`: nobody has set it, so each partition has the default for its number of machines."""
 _AS_TOTAL_RETENTION = -2
-_DEFAULT_RULES = {"flush.messages": "syncs_sole_copy", "retention.ms": "retains_from_arrival"}
+_DEFAULT_RULES = {"flush.messages": "syncs_by_default", "retention.ms": "retains_from_arrival"}
 """The fields that depart from Kafka only while nobody has set a key, by that key."""
 
 
@@ -58,8 +58,8 @@ class LogConfig:
     remote_log_copy_disable: bool = False
     remote_log_delete_on_disable: bool = False
     remote_storage_enable: bool = False
-    syncs_sole_copy: bool = False
-    """Whether the disk acts as a follower where one machine has all replicas. Setting `flush.messages` ends that."""
+    syncs_by_default: bool = False
+    """Whether a replica has a record only once its disk has it. Setting `flush.messages` ends that."""
     retains_from_arrival: bool = False
     """Whether a segment's age counts from its last write or upload, if that is later than its timestamps. Setting
     `retention.ms` ends that."""

@@ -1,4 +1,4 @@
-"""The defaults that follow the cluster's machines: the replicas of a topic, its minimum ISR and its syncs."""
+"""The defaults that are not Kafka's: a topic's replicas and minimum ISR, which follow the machines, and its syncs."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class DefaultReplication:
                 with suppress(ZkError):
                     self.machine_of(self._with_partners(live))
 
-        if self._syncs or not self._config.originals.keys() >= {FACTOR, MIN_ISR}:
+        if not self._config.originals.keys() >= {FACTOR, MIN_ISR}:
             scheduler.schedule("look-up-machines", look_up, _LOOK_UP_MS, _LOOK_UP_MS)
 
     def absent(self, live: Collection[int]) -> list[list[int]]:
@@ -69,25 +69,24 @@ class DefaultReplication:
 
     def of_broker(self, entry: ConfigEntry) -> ConfigEntry:
         """`entry` with the value that a new topic gets."""
-        is_flush = entry.name == _BROKER_FLUSH and self._syncs
-        if entry.source is not Source.DEFAULT or not (is_flush or entry.name in (FACTOR, MIN_ISR)):
+        if entry.source is not Source.DEFAULT or entry.name not in (FACTOR, MIN_ISR, _BROKER_FLUSH):
             return entry
+        if entry.name == _BROKER_FLUSH:
+            return _with_default(entry, 1) if self.syncs else entry
         live = self._metadata_cache.snapshot.brokers
         factor = self.factor(live, self.absent(live))
         if entry.name == FACTOR:
             return _with_default(entry, factor)
         machines = min(factor, len(self._machines(self._with_partners(live))))
-        if is_flush:
-            return _with_default(entry, 1) if machines == 1 else entry
         return _with_default(entry, default_min_isr(machines))
 
     def of_topic(self, topic: str, entry: ConfigEntry) -> ConfigEntry:
         """`entry` with the value that is in effect."""
         if entry.source is not Source.DEFAULT or entry.name not in (MIN_ISR, FLUSH):
             return entry
-        partitions = self._metadata_cache.snapshot.topics.get(topic, {}).values()
         if entry.name == FLUSH:
-            return _with_default(entry, 1) if self.are_synced(each.replicas for each in partitions) else entry
+            return _with_default(entry, 1) if self.syncs else entry
+        partitions = self._metadata_cache.snapshot.topics.get(topic, {}).values()
         if all(len(each.replicas) < DEFAULT_REPLICAS for each in partitions):
             return entry
         # The metadata does not tell which replicas are being added.
@@ -101,12 +100,9 @@ class DefaultReplication:
         counts = (settled_machines(each.replicas, each.adding, self.machine_of(each.replicas)) for each in wide)
         return default_min_isr(max(counts, default=0))
 
-    def are_synced(self, assignments: Iterable[Collection[int]]) -> bool:
-        """Whether by default each of these partitions waits for its disk, which is described as `flush.messages=1`."""
-        return self._syncs and all(len(each) == 1 or len(self._machines(each)) == 1 for each in assignments)
-
     @property
-    def _syncs(self) -> bool:
+    def syncs(self) -> bool:
+        """Whether replicas wait for their disks by default, which is described as `flush.messages=1`."""
         return self._config.get_bool("odradek.default.sync.enable") and not self._config.is_set(_BROKER_FLUSH)
 
     def _with_partners(self, live: Collection[int]) -> set[int]:

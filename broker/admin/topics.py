@@ -290,7 +290,7 @@ class TopicAdmin:
                 charge=charge,
             )
             defaults = {MIN_ISR: self.defaults.min_isr_of(ReplicaAssignment(tuple(it)) for it in assignment.values())}
-            defaults |= {FLUSH: 1} if self.defaults.are_synced(assignment.values()) else {}
+            defaults |= {FLUSH: 1} if self.defaults.syncs else {}
         except Exception as error:
             code, message = _failure(error, f"creating topic {name}")
             return CreatableTopicResult(name=name, error_code=code, error_message=message, configs=[])

@@ -33,7 +33,7 @@ def log_config(config: KafkaConfig) -> LogConfig:
     return replace(
         LogConfig.from_mapping(topic_defaults(config)),
         min_insync_replicas=config["min.insync.replicas"] if config.is_set("min.insync.replicas") else BY_MACHINES,
-        syncs_sole_copy=applies("odradek.default.sync.enable", "log.flush.interval.messages"),
+        syncs_by_default=applies("odradek.default.sync.enable", "log.flush.interval.messages"),
         retains_from_arrival=applies("odradek.default.retention.enable", "log.retention.ms"),
     )
 
@@ -50,6 +50,8 @@ def log_manager_settings(config: KafkaConfig) -> LogManagerSettings:
         producer_expiration_check_ms=config.get_int("producer.id.expiration.check.interval.ms"),
         cleaner_enabled=config.get_bool("log.cleaner.enable"),
         scrub_bytes_per_second=config.get_int("odradek.log.scrub.bytes.per.second"),
+        has_journals=config.get_bool("odradek.default.sync.enable"),
+        reserve_bytes=config.get_int("odradek.disk.reserve.bytes"),
     )
 
 

@@ -99,8 +99,6 @@ def make_storage(context: BrokerContext, scheduler: Scheduler, logs: LogManager,
         wrap=context.peer_security.inter_broker,
         rebuilds=None if context.tiering is None else context.tiering.rebuilds,
     )
-    if context.machine is not None:
-        manager.machine = frozenset(context.machine.brokers)
     slots = config.get_int("max.incremental.fetch.session.cache.slots")
     bounds = Bounds(SessionCache(slots, context.clock, context.chance, context.metrics))
     return Storage(manager, RoleChanges(manager), bounds, config.get_int("fetch.max.bytes"))

@@ -283,8 +283,6 @@ class Partition(LeaderSyncs):
         self.assignment = shared(tuple(state.replicas))
         self.adding_replicas = shared(tuple(state.adding_replicas))
         self.removing_replicas = shared(tuple(state.removing_replicas))
-        # A replica that is being added is no copy yet.
-        self.is_on_one_machine = self.environment.machine >= {*self.assignment} - {*self.adding_replicas}
         return True
 
     def _ensure_log(self, topic_id: bytes, *, is_new: bool) -> PartitionLog:
@@ -345,14 +343,14 @@ class Partition(LeaderSyncs):
             if is_flush_due(log):
                 run.awaits_flush, self._flush_end = True, run.end_offset
             if not self.remote_replicas:
-                reached = self._reached_by_disk(log)
+                reached = self._reached_by_disk(log, run)
                 if self.isr_state.maximal.issubset(self.assignment) and log.maybe_increment_high_watermark(reached):
                     run.is_replicated = reached.message_offset >= run.end_offset
                     return True
                 return False
             if not all(map(run.needs_all_replicas, run.batches)):
                 self.replica.acknowledged.note_append(log, is_exposed=not has_enough)
-            self._reached_by_disk(log)  # a sync that is due begins at once
+            self._reached_by_disk(log, run)  # the leader syncs while its followers fetch
             if len(self.isr_state.isr) > 1 or not self.maybe_advance_high_watermark():  # no follower has the records
                 return False
             run.is_replicated = self.has_enough_replicas(run.end_offset) == _ENOUGH
@@ -519,11 +517,13 @@ class Partition(LeaderSyncs):
         now_ms, lag_ms = environment.clock.wall_ms(), environment.lag_time_max_ms
         return replica.is_caught_up(self.log.log_end_offset, now_ms, lag_ms) and environment.is_alive(replica.broker_id)
 
-    def end_sync(self) -> None:
-        """Move the high watermark after a sync, and begin the next for what was appended meanwhile."""
-        with self.lock:
-            self._is_syncing = False
-            self.maybe_advance_high_watermark()
+    def end_sync(self) -> bool:
+        """Under `lock`: move the high watermark after a sync, and ask for the next if more has been appended.
+
+        Returns whether the wait of a request may be over.
+        """
+        self._is_syncing = False
+        return self.maybe_advance_high_watermark() or self._flush_end > 0
 
     def recheck_high_watermark(self) -> None:
         """Move the high watermark where only time, or the end of a broker, has freed it: no fetch need ever follow."""

@@ -9,6 +9,7 @@ from odradek.broker.replication.isr.state import LeaderAndIsr
 from odradek.broker.replication.purgatories import DelayedOperations
 from odradek.broker.replication.replica.remote_tier import RemoteTier
 from odradek.log.management.manager import LogManager
+from odradek.log.partition.leader_appends import Run
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
@@ -31,6 +32,11 @@ class AlterPartitionSender(Protocol):
     ) -> None: ...
 
 
+class SyncRequester(Protocol):
+    def request(self, partition: Any, log: PartitionLog, run: Run | None) -> None:
+        """Have the log synced, call the partition's `end_sync`, and wake what waits for it."""
+
+
 class IsrMeters(Protocol):
     expands: Meter
     shrinks: Meter
@@ -41,14 +47,13 @@ class PartitionEnvironment(Protocol):
     """What a partition needs of its broker. `ReplicaManager` provides it."""
 
     broker_id: int
-    machine: frozenset[int]
-    """The ids of the brokers on this machine, with this broker's."""
     clock: Clock
     lag_time_max_ms: int
     alter_partition: AlterPartitionSender
     delayed: DelayedOperations
     log_manager: LogManager
     isr_meters: IsrMeters
+    syncs: SyncRequester
     remote_tier: RemoteTier | None
     compare_with_store: Callable[[], None] | None
     """Has the logs of new leaders compared with the remote store soon. None on a broker without one."""
@@ -58,8 +63,5 @@ class PartitionEnvironment(Protocol):
     def is_alive(self, broker_id: int) -> bool: ...
 
     def create_log(self, tp: TopicPartition, topic_id: bytes, *, is_new: bool, is_future: bool) -> PartitionLog: ...
-
-    def sync_soon(self, partition: Any, log: PartitionLog) -> None:
-        """Sync the log on another thread, call the partition's `end_sync`, and wake what waits for it."""
 
     def log_topic_id(self, tp: TopicPartition) -> bytes | None: ...

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -31,7 +30,7 @@ from odradek.broker.replication.log_dirs.high_watermarks import HighWatermarkChe
 from odradek.broker.replication.log_dirs.moves import LogDirMoves
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition import Partition
-from odradek.broker.replication.partition_environment import AlterPartitionSender, IsrMeters
+from odradek.broker.replication.partition_environment import AlterPartitionSender, IsrMeters, SyncRequester
 from odradek.broker.replication.partitions import OFFLINE, Partitions
 from odradek.broker.replication.purgatories import DelayedOperations
 from odradek.broker.replication.repair.leftovers import Leftovers
@@ -43,15 +42,14 @@ from odradek.broker.replication.results import AppendResult, Write
 from odradek.broker.replication.throttle import ReplicaTraffic
 from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.replication.waiting.delayed_delete_records import DelayedDeleteRecords, DeleteRecordsCallback
+from odradek.broker.replication.waiting.sync_requests import SyncRequests
 from odradek.log.directory.log_dir import Lane
-from odradek.log.errors import StorageError
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.entry import VerificationGuard
 from odradek.log.records.append_types import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.uuids import ZERO_UUID
-from odradek.platform.disk import awaited
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import Metrics
 from odradek.timer.scheduler import Scheduler
@@ -88,8 +86,6 @@ class ReplicaManager:
     ) -> None:
         self.config = config
         self.broker_id = config.broker_id
-        self.machine = frozenset({config.broker_id})
-        """Replaced at the start of a broker that has siblings."""
         self.clock = clock
         self.lag_time_max_ms = config.get_int("replica.lag.time.max.ms")
         self.log_manager = log_manager
@@ -122,8 +118,8 @@ class ReplicaManager:
         self.is_shutting_down = False
         self.membership = Membership()
         self._scheduler = scheduler
-        self._action_queue = action_queue
-        self.appender = LeaderAppender(partitions, delayed, replica_metrics, self._action_queue)
+        self.syncs: SyncRequester = SyncRequests(log_manager, delayed, action_queue)
+        self.appender = LeaderAppender(partitions, delayed, replica_metrics, action_queue)
         self.drains = Drains(partitions, delayed, clock)
         self._missed_news = MissedNews(partitions, clock)
         self._checkpointing = False
@@ -359,16 +355,6 @@ class ReplicaManager:
         appender.await_replicas(
             (write,), waits, lambda _: callback({place.tp: write.result(place) for place in write.rows})
         )
-
-    def sync_soon(self, partition: Partition, log: PartitionLog) -> None:
-        self.disks.of(log.local.directory).submit(Lane.SYNC, partial(self._sync, partition, log))
-
-    def _sync(self, partition: Partition, log: PartitionLog) -> None:
-        with awaited(), suppress(StorageError):  # reported: the directory fails, and with it the writes that wait
-            log.sync()
-        partition.end_sync()
-        self.delayed.check_all(partition.topic_partition)
-        self._action_queue.run()
 
     # ------------------------------------------------------------------ fetch
 

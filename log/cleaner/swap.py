@@ -1,6 +1,7 @@
 """Putting cleaned segments in the place of old ones, so that a crash at any step loses nothing.
 
-1. The new files are complete and durable under `.cleaned` names (the caller has done that). The old seals go.
+1. The new files are complete and durable under `.cleaned` names (the caller has done that). The old seals go, and
+   the journal's pieces for the old segments become void.
 2. They are renamed to `.swap`, highest base offset first: from now on a restart completes the swap.
 3. The new segments enter the map, and the old files are renamed to `.deleted`.
 4. The suffix goes, and the directory is synced.
@@ -36,6 +37,7 @@ def replace_segments(
     with log.files_lock:
         for segment in old:
             segment.is_being_replaced = True
+        log.leave_journal_with(old)
         unseal(log.directory, (segment.base_offset for segment in old))
     wait_for_holders(log, (*new, *old), lambda: check(log.topic_partition))
     with log.lock:

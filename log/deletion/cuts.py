@@ -6,7 +6,8 @@
 | Start over | `start_over` | `LoadingCuts.start_over` |
 
 Each returns the offsets that it gave up. It also syncs before it returns: old records and snapshots that came back
-after a loss of power would pass for the new ones, which have the same offsets.
+after a loss of power would pass for the new ones, which have the same offsets. For the same reason, an open
+log first leaves the journal.
 """
 
 from __future__ import annotations
@@ -86,6 +87,7 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False, is_commi
         seal = read_seal(log.directory, segment.base_offset) if keeps_damage else None
         knows_aborts = seal is not None and seal.aborts == segment.txn_index.checksum
         first_batch = None if segment.broken else segment.translate_offset(offset)
+        log.leave_journal(offset if first_batch is None else min(offset, first_batch.offset))
         log.change_start(Cutting(offset))
         unseal(log.directory, (each.base_offset for each in local.segments.from_floor(offset)))
         served = max(offset, log.log_start_offset)
@@ -194,6 +196,7 @@ def _start_over(
     start = offset if log_start_offset is None else log_start_offset
     given_up = range(min(offset, log.local_log_start_offset), log.log_end_offset)
     undeleted = log.start.undeleted(range(log.log_end_offset))
+    log.leave_journal(offset)
     log.change_start(Cutting(start))
     unseal(log.directory, local.segments.base_offsets())
     if remote is not None:

@@ -156,6 +156,7 @@ def delete_oldest(
             if len(doomed) == len(segments):
                 # A log always has a segment, and the new one keeps the end offset.
                 log.roll()
+            log.leave_journal_with(doomed)
             first_kept = segments.higher(doomed[-1].base_offset)
             assert first_kept is not None
             # The offset first: a crash between the two leaves segments below it, which go at the next run.

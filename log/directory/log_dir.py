@@ -13,7 +13,7 @@ from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from enum import Enum
 from functools import partial
-from typing import Any, Final, cast
+from typing import Any, Final, NamedTuple, cast
 
 from odradek.log.directory.admission import CHECK_MS, GO, HEALTHY, HUNG_MS, READERS, RULES, SLOW_MS, Admission, Use
 from odradek.log.directory.files import DirectoryFiles
@@ -26,10 +26,23 @@ from odradek.timer.worker import Workers
 MAX_READS_AHEAD: Final = 64
 SYNCERS: Final = 16
 """How many logs of a directory are synced at once. A file system commits concurrent syncs together."""
+CHECKPOINTERS: Final = 4
+"""How many logs are synced at once to free the journal."""
 _PATIENCE_MS: Final = 400
 """How long a call may have lasted before `submit` stops waiting."""
 _DRAIN_MS: Final = 5_000
 _REMEMBERED_BLOCKS: Final = 64
+_REMEMBERED_SYNCS: Final = 64
+
+
+class SyncTime(NamedTuple):
+    """A successful sync that a write or a follower has waited for."""
+
+    ended_ms: int
+    """By the monotonic clock."""
+    took_ms: float
+    is_round: bool
+    """True for one write and sync of the journal. A log's own sync may have made several calls, or a large one."""
 
 
 class Lane(Enum):
@@ -43,7 +56,11 @@ class Lane(Enum):
     READ_AHEAD = "ahead"
     """A read that no request waits for yet. It is dropped unless the directory is healthy and the queue short."""
     SYNC = "sync"
-    """A sync that writes wait for. A partition has one at a time, which bounds this queue."""
+    """A log's own sync that writes wait for. A partition has one at a time, which bounds this queue."""
+    ROUND = "round"
+    """A round of the journal. One writes at a time, while others may still wake those who have waited."""
+    CHECKPOINT = "checkpoint"
+    """Syncs that free a half of the journal."""
     CHANGE = "control"
     """A change of the partitions in `keys`. Changes are done in order, and the caller waits while the disk works."""
     DELETE = "delete"
@@ -63,6 +80,8 @@ def _executors(name: str, workers: Workers | None) -> dict[Lane, ThreadExecutor]
     found = {lane: ThreadExecutor(f"{name}-{lane.value}") for lane in Lane}
     found[Lane.READ] = ThreadExecutor(f"{name}-{Lane.READ.value}", READERS, workers)
     found[Lane.SYNC] = ThreadExecutor(f"{name}-{Lane.SYNC.value}", SYNCERS, workers)
+    found[Lane.ROUND] = ThreadExecutor(f"{name}-{Lane.ROUND.value}", SYNCERS, workers)
+    found[Lane.CHECKPOINT] = ThreadExecutor(f"{name}-{Lane.CHECKPOINT.value}", CHECKPOINTERS)
     found[Lane.DELETE] = found[Lane.CHANGE]
     return found
 
@@ -102,6 +121,8 @@ class LogDir(DirectoryFiles):
         """Lock-free: `update` replaces it as a whole."""
         self.appended = 0
         """The bytes that have been appended to its logs. Lock-free: a race would only miscount one append."""
+        self.sync_times: deque[SyncTime] = deque(maxlen=_REMEMBERED_SYNCS)
+        """The latest, oldest first. Lock-free: it gets single appends, and readers copy it."""
         self.prefixes: tuple[str, ...] = ()
         """The beginnings of the paths of its files, with and without symbolic links."""
         self.late_keys: Counter[Hashable] = Counter()
@@ -136,6 +157,18 @@ class LogDir(DirectoryFiles):
     @property
     def is_online(self) -> bool:
         return self.was_locked and not self.state.has_failed
+
+    @property
+    def is_watched(self) -> bool:
+        """Whether a call that hangs is noticed, and its event loop taken over."""
+        return self._has_threads
+
+    def note_sync(self, began_ns: int, *, is_round: bool) -> float:
+        """Add a sync that ends now to `sync_times`, and return its milliseconds."""
+        now_ns = self._surroundings.clock.monotonic_ns()
+        took_ms = (now_ns - began_ns) / 1_000_000
+        self.sync_times.append(tuple.__new__(SyncTime, (now_ns // 1_000_000, took_ms, is_round)))
+        return took_ms
 
     def fail(self) -> bool:
         """Record an I/O error. Returns False if the directory had failed already."""
@@ -210,7 +243,7 @@ class LogDir(DirectoryFiles):
                     self._submit_once(lane, partial(self._read_ahead, work), keys)
             case Lane.URGENT:
                 self._submit_once(lane, work, keys)
-            case Lane.BACKGROUND | Lane.RETRY | Lane.SYNC:
+            case Lane.BACKGROUND | Lane.RETRY | Lane.SYNC | Lane.ROUND | Lane.CHECKPOINT:
                 self._executors[lane].submit(work)
         return False
 

@@ -6,7 +6,9 @@ import errno
 import logging
 import os
 import sys
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
 
 from odradek.log.files.read_errors import read_at
 from odradek.log.files.spare_descriptors import with_spare
@@ -43,6 +45,16 @@ def pwrite_fully(fd: int, data: bytes | bytearray | memoryview, position: int) -
         if n == 0:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         done += n
+
+
+@contextmanager
+def keeping_modified_time(path: str) -> Iterator[None]:
+    """For a block that writes old records again. Retention and followers go by their file's age. Raises `OSError`."""
+    before = watched(os.stat, path)
+    try:
+        yield
+    finally:
+        watched(partial(os.utime, ns=(before.st_atime_ns, before.st_mtime_ns)), path)
 
 
 def write_fully(fd: int, data: bytes | memoryview) -> None:

@@ -23,6 +23,9 @@ from odradek.timer.news import News, of_error
 
 logger = logging.getLogger("log.management.maintenance")
 
+EMPTYING_MS = 30_000
+"""How long a record stays in the journal, where a deletion does not reach it. Linux writes pages out as often."""
+
 
 class LogMaintenance:
     """`live_dirs` gives the log directories that have not failed; `report_failure(path, message)` takes one offline.
@@ -51,6 +54,7 @@ class LogMaintenance:
         """Start the background tasks with Kafka's intervals. Each directory has its own, since one may hang."""
         settings = self._settings
         delay, expiration_ms = settings.initial_task_delay_ms, settings.producer_expiration_check_ms
+        emptying_ms = EMPTYING_MS if settings.has_journals else MAX_INT64
         tasks: list[tuple[str, Callable[[str], None], int, int]] = [
             ("kafka-log-retention", self.cleanup_logs, delay, settings.retention_check_ms),
             ("kafka-log-flusher", self.flush_dirty_logs, delay, settings.flush_check_ms),
@@ -58,7 +62,8 @@ class LogMaintenance:
              settings.recovery_point_checkpoint_ms),
             ("kafka-log-start-offset-checkpoint", self.checkpoint_log_start_offsets, delay,
              settings.log_start_offset_checkpoint_ms),
-            # `log.initial.task.delay.ms` does not apply to this one.
+            # `log.initial.task.delay.ms` does not apply to these.
+            ("journal-emptying", self.empty_journal, emptying_ms, emptying_ms),
             ("producer-id-expiration", self.remove_expired_producers, expiration_ms, expiration_ms),
         ]  # fmt: skip
         for name, task, delay_ms, period_ms in tasks:
@@ -102,6 +107,10 @@ class LogMaintenance:
             if log.config.flush_messages < MAX_INT64:
                 self._guarded(log, "flushing", partial(log.flush_up_to, log.local.synced.message_offset))
         self.checkpoint_recovery_points(path)
+
+    def empty_journal(self, path: str) -> None:
+        if (journal := self._env.journals.get(path)) is not None:
+            journal.empty()
 
     def remove_expired_producers(self, path: str | None = None) -> None:
         for log in self._logs(path):

@@ -32,19 +32,21 @@ from odradek.log.files.meta_properties import (
 )
 from odradek.log.files.names import DirectoryKind, current_dir_name, parse_dir_name, renamed_dir_name
 from odradek.log.files.open_file_bound import OpenFileBound, open_files_for
+from odradek.log.journal.opening import open_journal, remove_journal
 from odradek.log.management.log_table import Creations, LogTable
 from odradek.log.management.maintenance import LogMaintenance
 from odradek.log.management.metrics import LogMetrics
 from odradek.log.management.moves import LogMoves
 from odradek.log.management.scrubber import Scrubber
 from odradek.log.management.settings import DEFAULT_SETTINGS, LogManagerSettings
+from odradek.log.management.sync_rounds import SyncRounds
 from odradek.log.management.topic_configs import TopicConfigs
 from odradek.log.partition.local.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.state import ProducerStateConfig
 from odradek.log.recovery.last_run import note_loaded
 from odradek.log.recovery.loader import LoadOptions, open_log
-from odradek.log.recovery.log_dir_loading import LoadProgress, close_logs, closing_threads, load_log_dir
+from odradek.log.recovery.log_dir_loading import LoadProgress, close_logs, closing_threads, load_log_dir, replay_journal
 from odradek.log.recovery.strays import FindAssignment, StrayReview, apply_rename
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import watched
@@ -115,6 +117,7 @@ class LogManager:
                 checkpoint_recovery_points=lambda path: self.maintenance.checkpoint_recovery_points(path),
             )
         self._dirs = {path: self.env.disks[path] for path in _absolute(log_dirs)}
+        self.sync_rounds = {each: SyncRounds(each, self.env) for each in self._dirs.values()}
         self._deletions = DeletionQueue(self.env, settings.file_delete_delay_ms)
         self.maintenance = LogMaintenance(
             self._table,
@@ -159,6 +162,8 @@ class LogManager:
             except (OSError, StorageError) as error:
                 self.report_failure(path, f"opening the log directory: {error}")
         self._check_meta_properties()
+        for log_dir in self._online():
+            self._open_journal(log_dir)
         self._review_strays(find_assignment)
         self._require_live_dir()
         for log_dir in self._locked():
@@ -200,6 +205,19 @@ class LogManager:
                 )
             except StorageError as error:
                 self.report_failure(path, str(error))
+
+    def _open_journal(self, log_dir: LogDir) -> None:
+        """Replay the journal, whatever the settings are, before anything else reads a segment."""
+        path, settings = log_dir.path, self.settings
+        try:
+            head = replay_journal(log_dir, settings.recovery_threads_per_dir)
+            if not settings.has_journals:
+                remove_journal(path)
+            elif journal := open_journal(log_dir, head, settings.reserve_bytes, self.env.chance, self.report_failure):
+                self.env.journals[path] = journal
+        except OSError as error:
+            self.report_failure(path, f"opening the journal: {error}")
+            self._take_offline(path)
 
     def _review_strays(self, find_assignment: FindAssignment) -> None:
         review = StrayReview(find_assignment, self.env.chance)
@@ -252,6 +270,8 @@ class LogManager:
             path = log_dir.path
             try:
                 clean = self._close_logs(path, adds_threads)
+                if (journal := self.env.journals.get(path)) is not None:
+                    journal.close()
                 self.maintenance.checkpoint(path)
                 if clean and log_dir.is_online and (log_dir.had_clean_shutdown or log_dir.loading_finished):
                     if self.on_clean_stop is not None:
@@ -335,6 +355,8 @@ class LogManager:
             self._metrics.remove_log(log)
         for log in [*gone, *self._deletions.remove_dir(path)]:
             log.close_handles()
+        if (journal := self.env.journals.get(path)) is not None:
+            journal.close_handle()
         try:
             self.env.disks[path].unlock(remove=False)
         except OSError:

@@ -118,8 +118,11 @@ class LogMoves:
             if source is not None:
                 with suppress(StorageError):  # reported: the exchange goes on without that directory
                     _sync_topic_id(source)
-            if source is not None and max(source.recovery_point, source.local.synced[0]) > future.recovery_point:
-                future.flush()  # what was durable stays so
+            if source is not None and (
+                source.config.syncs_by_default
+                or max(source.recovery_point, source.local.synced[0]) > future.recovery_point
+            ):
+                future.flush()  # what is durable, or becomes so by a sync that is under way, stays so
             future_tags = self._metrics.tags_of(future)
             with waiting_at_most(0):  # the caller has the partition's lock
                 future.rename_dir(current_dir_name(tp))

@@ -22,6 +22,9 @@ class LogManagerSettings:
     cleaner_enabled: bool = True
     scrub_bytes_per_second: int | None = None
     """None starts no thread for the scrub."""
+    has_journals: bool = False
+    reserve_bytes: int = 0
+    """`odradek.disk.reserve.bytes`, which a new journal leaves free."""
 
 
 DEFAULT_SETTINGS = LogManagerSettings()

@@ -13,9 +13,9 @@ from odradek.log.files.checkpoint import fsync_directory, write_recorded_start
 from odradek.log.files.missing_front import NO_FRONT, write_missing_front
 from odradek.log.files.names import parse_dir_name
 from odradek.log.files.partition_metadata import PartitionMetadataFile
+from odradek.log.partition.journaling import LogJournaling
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT
 from odradek.log.partition.start.value import Stored
-from odradek.log.partition.state import LogBase
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import watched
 from odradek.platform.files import fs, retry_whole
@@ -23,7 +23,7 @@ from odradek.platform.files import fs, retry_whole
 _BITS_OF_CHARACTER = 6
 
 
-class LogDurability(LogBase):
+class LogDurability(LogJournaling):
     """Writes the leader epochs and the topic id, and flushes them in order with the segments."""
 
     __slots__ = ()
@@ -180,36 +180,6 @@ class LogDurability(LogBase):
                 gap = self.gap_offset  # the next start has to find it again, until it is dealt with
                 self.local.mark_flushed(recovery_point if gap is None else min(recovery_point, gap))
 
-    def sync(self) -> None:
-        """Make the records durable, and raise `local.synced` unless the log was cut meanwhile. Raises `StorageError`.
-
-        The leader epochs and the indexes can wait for a flush: a recovery finds them in the batches.
-        """
-        local = self.local
-        with self.lock:
-            end, truncations = local.end, local.truncations
-        try:
-            self._write_through(local.sync, end.message_offset)
-        except OSError as error:
-            raise self.storage_error(f"syncing {self.topic_partition}", error) from error
-        with self.lock:
-            # After a failure the kernel may have dropped the pages, and then reports success.
-            if local.truncations == truncations and not self.has_failed:
-                local.synced = end
-
-    def _write_through(self, write: Callable[[int], None], offset: int) -> None:
-        if not self.name_is_durable:
-            fsync_directory(self.parent_dir)
-            self.name_is_durable = True
-        try:
-            write(offset)
-        except FileNotFoundError:
-            # The directory is being renamed, for a deletion or a move: the disk is well.
-            with self.lock:
-                if not self.offline:
-                    write(offset)
-                    fsync_directory(self.directory)
-
     def take_producer_snapshot(self) -> None:
         """Write a producer snapshot at the log end offset, durably.
 
@@ -255,6 +225,7 @@ class LogDurability(LogBase):
             else:
                 self.store_leader_epochs()
             self.local.close()
+            self._close_link()
 
     def close_handles(self) -> None:
         """Let go of all files without touching the disk; the log answers `StorageError` from now on."""
@@ -265,6 +236,9 @@ class LogDurability(LogBase):
 
     def delete(self) -> None:
         """Remove the partition directory with everything in it."""
+        journal = self.env.journals.get(self.parent_dir)
+        if journal is not None and journal.holds(self):
+            journal.empty()  # the records must not outlast their directory, whose link explains them to a replay
         with self.lock, self.io(f"deleting {self.directory}"), self.files_lock:
             self.offline = True
             self.local.changes.announce()

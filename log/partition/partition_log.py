@@ -1,7 +1,7 @@
 """The log of one partition: what `UnifiedLog` is in Kafka.
 
 It joins the files (`LocalLog`), the leader epochs, the producers and the offsets that bound what readers may see.
-This module appends and reads; `offsets.py`, `durability.py` and `state.py` have the rest.
+This module appends and reads; `offsets.py`, `durability.py`, `journaling.py` and `state.py` have the rest.
 
 Changes happen under `lock`; reads do not take it. An `OSError` anywhere takes the log directory offline (through
 `LogEnvironment.on_io_error`) and is raised as `StorageError`; a read for which there is no descriptor is only raised.

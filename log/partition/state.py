@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 
 from odradek.log.config import LogConfig
-from odradek.log.directory.admission import REFUSE, Use
 from odradek.log.errors import (
     CorruptRecordError,
     LostFileError,
@@ -22,6 +21,7 @@ from odradek.log.files.damage_file import Damage
 from odradek.log.files.missing_front import NO_FRONT
 from odradek.log.files.names import INDEX_SUFFIXES, LOG_SUFFIX, DirectoryKind, is_of_segment, offset_of, parse_dir_name
 from odradek.log.files.spare_descriptors import NO_DESCRIPTOR
+from odradek.log.journal.link import JournalLink
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
@@ -91,6 +91,7 @@ class LogBase:
         "epoch_on_disk",
         "front_on_disk",
         "leader_epoch_cache",
+        "link",
         "local",
         "lock",
         "metadata_dirty",
@@ -123,6 +124,8 @@ class LogBase:
         self.epoch_on_disk = -1
         self.missing = NOTHING_MISSING
         """Lock-free: replaced as a whole, under `files_lock`."""
+        self.link: JournalLink | None = None
+        """What its file says. Lock-free: replaced as a whole, under `files_lock`."""
         self.notes = LogNotes()
         self.leader_epoch_cache = epochs
         self.producers = producers
@@ -160,6 +163,8 @@ class LogBase:
         """Use new topic settings from the next operation on."""
         with self.lock:
             self.local.config = config
+            if not config.syncs_by_default:  # `flush.messages` has the segments themselves synced
+                self.local.tail = None
             for segment in self.local.segments:
                 segment.config = config
             self._note_change()
@@ -279,7 +284,7 @@ class LogBase:
     @property
     def has_failed(self) -> bool:
         """Whether its log directory has failed. It goes offline a little later."""
-        return self.offline or self.env.disks.of(self.local.directory).admit(Use.FOLLOW) is REFUSE
+        return self.offline or self.local.log_dir.state.has_failed
 
     # ---- errors
 

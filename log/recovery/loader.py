@@ -44,6 +44,7 @@ from odradek.log.files.names import (
 from odradek.log.files.partition_metadata import PartitionMetadataFile
 from odradek.log.files.read_errors import UnreadableError
 from odradek.log.files.seals import REMOVALS_FILE, is_seal, unseal
+from odradek.log.journal.link import read_link
 from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
 from odradek.log.partition.local.local_log import LocalLog, LogEnvironment, open_segment
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
@@ -56,6 +57,7 @@ from odradek.log.producers.state import ProducerStateConfig, ProducerStateManage
 from odradek.log.recovery.after_crash import batch_epochs, correct_epochs, restore_epochs, scan_segment
 from odradek.log.recovery.load_checks import LoadChecks, lacks_index
 from odradek.log.recovery.rebuild_marker import begin_rebuild, discard_rebuild, end_rebuild, is_rebuild_marker
+from odradek.log.recovery.unsynced import rewrite_unsynced
 from odradek.log.segments.collection import LogSegments
 from odradek.log.segments.file_records import FileRecords
 from odradek.log.segments.segment import LogSegment, SegmentOffsetOverflowError
@@ -116,6 +118,7 @@ def open_log(
         intact_entries(checkpoint)  # empties it; the loader takes the epochs from the batches
         epochs = LeaderEpochCache(checkpoint)
     producer_config, is_deleting = producer_config or ProducerStateConfig(), kind is DirectoryKind.DELETE
+    link = None if options.clean else read_link(directory)  # the loader removes it
     loader = _Loader(directory, tp, config, env, options, epochs, producer_config, is_deleting)
     try:
         loaded, log_start, recovery_point, end = loader.load()
@@ -133,6 +136,8 @@ def open_log(
     log.start_on_disk, log.front_on_disk, log.epoch_on_disk = loaded.stored
     log.change_start(loaded)
     loader.checks.record(log)
+    if not (loader.options.clean or is_deleting):
+        rewrite_unsynced(log, link)
     if log.start.passed and kind is DirectoryKind.CURRENT and env.records_starts:
         remove_below_start(log)  # before the cleaner can merge returned records into later segments
     if config is not given:

@@ -2,25 +2,32 @@
 
 from __future__ import annotations
 
+import errno
 import logging
 import os
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from threading import Lock
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from odradek.log.directory.log_dir import LogDir
 from odradek.log.errors import LogError
 from odradek.log.files.names import LOG_SUFFIX, DirectoryKind, parse_dir_name
+from odradek.log.files.read_errors import UnreadableError
+from odradek.log.journal.layout import Head
 from odradek.log.partition.damage import seal_segment
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.recovery.journal_replay import replay
 from odradek.log.recovery.loader import LoadOptions
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock
 
 logger = logging.getLogger("log.management.log_dir_loading")
+
+T = TypeVar("T")
+R = TypeVar("R")
 
 PROGRESS_INTERVAL_MS = 5_000
 _LOGS_PER_THREAD, _SYNCING_THREADS = 64, 8
@@ -118,30 +125,39 @@ def load_log_dir(log_dir: LogDir, threads: int, open_one: Open, progress: LoadPr
         progress.log_done()
         return log
 
-    if threads == 1 or len(directories) < 2:
-        logs = [load(item) for item in enumerate(directories)]
-    else:
-        with ThreadPoolExecutor(threads, thread_name_prefix="log-recovery") as pool:
-            logs = list(pool.map(load, enumerate(directories)))
+    logs = _map(load, list(enumerate(directories)), threads, "log-recovery")
     log_dir.loading_finished = True
     logger.info("loaded %d logs from %s", len(logs), log_dir.path)
     return logs
 
 
+def _map(work: Callable[[T], R], items: Sequence[T], threads: int, name: str) -> list[R]:
+    if threads == 1 or len(items) < 2:
+        return [work(item) for item in items]
+    with ThreadPoolExecutor(threads, thread_name_prefix=name) as pool:
+        return list(pool.map(work, items))
+
+
+def _syncing_threads(logs: int, at_least: int) -> int:
+    return max(at_least, min(_SYNCING_THREADS, logs // _LOGS_PER_THREAD))
+
+
+def replay_journal(log_dir: LogDir, threads: int) -> Head | None:
+    """`replay` a directory's journal, on more than `threads` if it has many logs. Raises `OSError`."""
+    try:
+        return replay(log_dir, lambda work, logs: _map(work, logs, _syncing_threads(len(logs), threads), "log-replay"))
+    except UnreadableError as error:  # it may be read again, so it is no reason to give records up
+        raise OSError(errno.EIO, str(error)) from error
+
+
 def closing_threads(logs: Sequence[PartitionLog], at_least: int) -> int:
     """A stop with many unflushed logs mostly waits for syncs, and those of several threads share the disk's work."""
-    unflushed = sum(log.local.unflushed_messages > 0 for log in logs)
-    return max(at_least, min(_SYNCING_THREADS, unflushed // _LOGS_PER_THREAD))
+    return _syncing_threads(sum(log.local.unflushed_messages > 0 for log in logs), at_least)
 
 
 def close_logs(logs: Sequence[PartitionLog], threads: int) -> bool:
     """Flush and close all logs, as a clean stop does; False if one failed, or has to be recovered again."""
-    if threads == 1:
-        closed = [_close_log(log) for log in logs]
-    else:
-        with ThreadPoolExecutor(threads, thread_name_prefix="log-closing") as pool:
-            closed = list(pool.map(_close_log, logs))
-    return all(closed)
+    return all(_map(_close_log, logs, threads, "log-closing"))
 
 
 def _close_log(log: PartitionLog) -> bool:

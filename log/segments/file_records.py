@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import builtins
 import contextlib
+import errno
 import os
 from collections.abc import Callable, Iterator
 from struct import Struct
@@ -56,7 +57,7 @@ class FileRecords(MovableFile):
     ranges and walks may be asked for from any thread. The file opens on first use and closes within `bound`.
     """
 
-    __slots__ = ("_bound", "_file", "dirty", "size", "unused")
+    __slots__ = ("_bound", "_file", "_sync_errno", "dirty", "size", "unused")
 
     def __init__(
         self,
@@ -70,6 +71,7 @@ class FileRecords(MovableFile):
         self._lock = TracedLock()
         self._file: OpenFile | None = None
         self._bound = bound
+        self._sync_errno = 0
         # Whether something was written that no fsync has covered. What lies there at a start is known to be durable,
         # or is recovered and marked.
         self.dirty = create
@@ -135,7 +137,12 @@ class FileRecords(MovableFile):
             watched(fs.ftruncate, file.fd, self.size)
 
     def flush(self) -> bool:
-        """fsync, if there is need to; returns whether there was."""
+        """fsync, if there is need to; returns whether there was.
+
+        Once a sync has failed, all later ones do: the kernel may have dropped the pages, and would report success.
+        """
+        if self._sync_errno:
+            raise OSError(self._sync_errno, "an earlier sync has failed", self.path)
         if not self.dirty:
             return False
         file = self.open()  # Held: another thread may let go of it.
@@ -143,8 +150,8 @@ class FileRecords(MovableFile):
         self.dirty = False
         try:
             full_sync(file.fd)
-        except OSError:
-            self.dirty = True
+        except OSError as error:
+            self.dirty, self._sync_errno = True, error.errno or errno.EIO
             raise
         return True
 

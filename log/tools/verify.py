@@ -45,6 +45,7 @@ from odradek.log.records.compression.codecs import STORED_DECOMPRESSION_LIMIT
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import control_type_of, iter_records, reader_of
 from odradek.log.segments.batch_scan import Intact
+from odradek.log.tools.unreplayed import find_unreplayed
 from odradek.timer.plurals import counted
 
 
@@ -129,6 +130,8 @@ class Verifier:
         path = Path(path)
         ends: dict[str, int] = {}
         directories = partition_directories(path)
+        for found in find_unreplayed(directories):
+            yield Finding(Severity.WARNING, str(found.directory), found.message)
         for directory in directories:
             clean = (directory.parent / CLEAN_SHUTDOWN_FILE).exists()
             yield from self._partition(directory, clean, ends)

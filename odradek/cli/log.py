@@ -6,6 +6,7 @@ import contextlib
 import re
 import sys
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -27,7 +28,9 @@ from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
 from odradek.dev.polling import wait_until
 from odradek.log.errors import LogError
+from odradek.log.files.names import LOG_SUFFIX
 from odradek.log.tools.dump import DumpOptions, dump_file, format_item
+from odradek.log.tools.unreplayed import find_unreplayed
 from odradek.log.tools.verify import Severity, Verifier, is_log_directory, log_bytes
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -111,6 +114,9 @@ def dump(
         decoder=DECODERS[decoder] if decoder is not None else None,
     )
     problems = False
+    with suppress(OSError, LogError):  # the dump reports a file that cannot be read
+        for found in find_unreplayed(dict.fromkeys(path.parent for path in files if path.suffix == LOG_SUFFIX)):
+            click.echo(f"{plain_path(str(found.directory))} {found.message}", err=True)
     for path in files:
         line(f"Dumping {plain_path(str(path))}")
         try:

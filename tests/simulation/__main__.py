@@ -15,6 +15,7 @@ from dataclasses import replace
 
 from tests.simulation.real import losses
 from tests.simulation.real.ahead import HANDOVER
+from tests.simulation.real.blackouts import POWER_CUT
 from tests.simulation.real.churn import KINDS, RECREATION
 from tests.simulation.real.faults import SINGLE
 from tests.simulation.real.full_disks import FILL
@@ -38,7 +39,7 @@ def main() -> int:
     parser.add_argument("--keep-going", action="store_true", help="name a seed that fails, unshrunk, and go on")
     parser.add_argument(
         "--only",
-        choices=sorted({*SINGLE, *REPERTOIRE.stories, *KINDS, *losses.KINDS, HANG, HANDOVER, FILL}),
+        choices=sorted({*SINGLE, *REPERTOIRE.stories, *KINDS, *losses.KINDS, HANG, HANDOVER, FILL, POWER_CUT}),
         help="faults of this kind alone",
     )
     parser.add_argument("--seconds", type=float, help="simulated time under faults (default: 14, one broker 6)")
@@ -50,6 +51,7 @@ def main() -> int:
     scenario.add_argument("--hangs", action="store_true", help="run every seed with hung disks, and only so")
     scenario.add_argument("--ahead", action="store_true", help="run every seed with requests sent ahead, and only so")
     scenario.add_argument("--full", action="store_true", help="run every seed with disks that fill, and only so")
+    scenario.add_argument("--power", action="store_true", help="run every seed with power cuts of all, and only so")
     options = parser.parse_args()
     if (options.shares or options.losses or options.hangs or options.ahead) and options.brokers < 3:
         parser.error("--shares, --losses, --hangs and --ahead need at least three brokers")
@@ -61,6 +63,8 @@ def main() -> int:
         parser.error(f"--only {HANDOVER} needs --ahead")
     if options.only == FILL and not options.full:
         parser.error(f"--only {FILL} needs --full")
+    if options.only == POWER_CUT and not options.power:
+        parser.error(f"--only '{POWER_CUT}' needs --power")
     if options.churn and options.brokers == 2:
         parser.error("--churn needs one broker, or at least three")
     if options.only == RECREATION and not options.churn:
@@ -84,6 +88,8 @@ def _plans(seed: int, plan: Plan, options: argparse.Namespace) -> list[Plan]:
     shares, churn = replace(plan, has_shares=True), replace(plan, has_churn=True)
     lossy, hung = replace(plan, has_losses=True), replace(plan, has_hangs=True)
     ahead = replace(plan, sends_ahead=True)
+    if options.power:
+        return [replace(plan, has_blackouts=True)]
     if options.full:
         return [replace(plan, has_full_disks=True)]
     if options.hangs or options.ahead:
@@ -100,6 +106,7 @@ def _passes(seed: int, plan: Plan, options: argparse.Namespace) -> bool:
     name = f"seed {seed}{' (--shares)' if plan.has_shares else ''}{' (--churn)' if plan.has_churn else ''}"
     name += " (--losses)" if plan.has_losses else " (--hangs)" if plan.has_hangs else ""
     name += " (--ahead)" if plan.sends_ahead else " (--full)" if plan.has_full_disks else ""
+    name += " (--power)" if plan.has_blackouts else ""
     if options.trace:
         print("\n".join(outcome.trace))
     if outcome.problem is not None and options.keep_going:
@@ -111,7 +118,7 @@ def _passes(seed: int, plan: Plan, options: argparse.Namespace) -> bool:
         print("\n".join(outcome.trace))
         return False
     counts = outcome.shares + outcome.churn + outcome.losses + outcome.hangs + outcome.ahead + outcome.full_disks
-    counts += Counter(replayed=outcome.replayed.total())
+    counts += outcome.blackouts + Counter(replayed=outcome.replayed.total())
     more = "".join(f", {what}: {count}" for what, count in sorted(counts.items()))
     print(
         f"{name}: {outcome.acked} records acknowledged, {outcome.committed} transactions committed, "

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from tests.simulation.invariants import Invariant, InvariantBroken
+from tests.simulation.real.brokers import CONFIG, SYNCS
 
 Patch = pytest.MonkeyPatch
 Plant = Callable[[Patch], None]
@@ -28,10 +29,12 @@ class Mutant:
     def find(self, simulate: Callable[[int], object], seeds: Iterable[int]) -> tuple[int, InvariantBroken]:
         """The first seed that violates the invariant; one that violates another first does not count.
 
-        Raises `MutantSurvived`, and any exception that is not a violation.
+        Raises `MutantSurvived`, and any exception that is not a violation. Brokers do not sync unless their run or
+        the mutant says so, since a sync would make up for some of the bugs.
         """
         others: dict[int, str] = {}
         with _WatchedPatch.context() as patch:
+            patch.setitem(CONFIG, SYNCS, "false")
             self.plant(patch)
             for seed in seeds:
                 try:

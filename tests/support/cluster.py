@@ -34,7 +34,7 @@ CLOCK = SystemClock()
 # `Cluster.stop` stops all brokers at once: the last ones have nobody to hand their leaderships to.
 SETTINGS = {"controlled.shutdown.retry.backoff.ms": "500"}
 NO_SYNCS = {"odradek.default.sync.enable": "false"}
-"""As in Kafka, a lone broker then commits a record at its append."""
+"""As in Kafka, a replica then has a record once it is appended."""
 SYNCS = dict.fromkeys(NO_SYNCS, "true")
 KAFKA4 = {"odradek.initial.features": "kafka4"}
 WITHOUT_KAFKA4 = {"odradek.initial.features": ""}

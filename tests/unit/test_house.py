@@ -72,7 +72,7 @@ THREADS = {
     "network/server/reactor/processor.py": 1,
     "network/server/socket_server.py": 1,
     "broker/monitoring/http/server.py": 1,
-    "log/recovery/log_dir_loading.py": 2,
+    "log/recovery/log_dir_loading.py": 1,
     "odradek/registry/server.py": 1,  # the blocking client's calls, off the event loop
     "odradek/cluster/waiting.py": 1,  # the same for a user's event loop
     "odradek/registry/formats/pool.py": 1,  # the same for the calls on helper processes

@@ -225,11 +225,11 @@ def test_fetcher_state() -> None:
     """Partitions are added, removed and looked at while a round is under way."""
     asked: list[int] = []
     log: Any = SimpleNamespace(latest_epoch=3, start=NEW, log_start_offset=0, high_watermark=5, log_end_offset=5)
-    log.stored_start = 0
+    log.stored_start, log.config = 0, SimpleNamespace(syncs_by_default=False)
     log.parent_dir, log.topic_partition = "data", TopicPartition("t", 0)
     log.env = SimpleNamespace(disks=DiskWatch(CLOCK))
     log.local = SimpleNamespace(directory="data/t-0", topic_partition=log.topic_partition)
-    partition = SimpleNamespace(log=log, replica=Replica("t-0"), is_on_one_machine=False)
+    partition = SimpleNamespace(log=log, replica=Replica("t-0"))
     here: Any = SimpleNamespace(get_log=lambda tp: log, log_of=lambda *_: log, get=lambda tp: partition)
 
     def fetch(wanted: dict[TopicPartition, object], changed: object) -> dict[TopicPartition, object]:

@@ -28,9 +28,9 @@ KEYS: dict[str, str] = {
     "odradek.default.retention.enable": "Whether the default retention time deletes records. If false, records expire "
     "only where their topic sets retention.ms or retention.bytes, or the broker sets a log.retention.* key or "
     "log.initial.task.delay.ms. The pytest fixtures, KafkaContainer and a Cluster without data_dir turn it off.",
-    "odradek.default.sync.enable": "Whether, without flush.messages, a partition whose replicas are all on one "
-    "machine commits records only once they are synced to disk. The pytest fixtures, Cluster and odradek dev turn it "
-    "off.",
+    "odradek.default.sync.enable": "Whether, without flush.messages, a replica counts as having a record only once it "
+    "is synced to disk. If false, log directories have no journal. The pytest fixtures, Cluster and odradek dev turn "
+    "it off.",
     "odradek.election.wait.ms": "How long the controller lets a partition wait for a replica that may have more "
     "records, once another replica could lead, in ms. It applies to a last leader that stopped cleanly with "
     "unreplicated acknowledged records, and with min.insync.replicas=1 to all replicas after a restore of ZooKeeper.",

@@ -16,8 +16,8 @@ TOPIC: dict[str, str] = {
     "errors.deadletterqueue.group.enable": "Whether share groups may use the topic as their dead-letter topic.",
     "file.delete.delay.ms": "How long a removed segment stays on disk, renamed, before its files are unlinked, in ms.",
     "flush.messages": "Number of records after which the log is flushed to disk (fsync). At the maximum value, the "
-    "operating system decides when to flush. If it is not set and one machine has all replicas, acks=all and "
-    "consumers wait for a sync.",
+    "operating system decides when to flush. If it is not set, acks=all and consumers wait until every in-sync "
+    "replica has synced.",
     "flush.ms": "Time after which appended records are flushed to disk (fsync), in ms. At the maximum value, the "
     "operating system decides when to flush.",
     "follower.replication.throttled.replicas": "Replicas whose fetching is limited by "

@@ -8,7 +8,7 @@ here being told.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Any, NamedTuple
@@ -159,6 +159,12 @@ class Wanted:
                 if item is not None:
                     wanted[tp] = item
                 self._changes[tp] = None
+
+    def leave_out(self, partitions: Iterable[TopicPartition]) -> None:
+        """Take partitions out of this round's fetch. The next round looks at them again."""
+        for tp in partitions:
+            self.partitions.pop(tp, None)
+            self._unsettled[tp] = self._changes[tp] = None
 
     def take_changes(self) -> list[TopicPartition]:
         """Partitions of which something else, or nothing any more, is asked than when this was called last."""

@@ -29,7 +29,7 @@ from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.rebuilds import Finish, Rebuilds
 from odradek.broker.replication.follower.room import Room
 from odradek.broker.replication.follower.session import Answer
-from odradek.broker.replication.follower.syncs import sync_together
+from odradek.broker.replication.follower.syncs import FollowerSyncs
 from odradek.broker.replication.follower.truncation.alignment import Alignment, Diverged
 from odradek.broker.replication.follower.truncation.copies import Copies, ReadBatches
 from odradek.broker.replication.follower.truncation.decision import Truncation
@@ -150,7 +150,7 @@ class ReplicaFetcher:
         """The monotonic time of the leader's last response to a fetch."""
         self._wanted = Wanted(self._states, self._item, lambda: self._traffic.throttles.follower.is_exceeded())
         self._storing: list[TopicPartition] = []  # the next round looks at their starts again
-        self._unsynced: list[PartitionLog] = []  # the next fetch must not vouch for them yet
+        self._syncs = FollowerSyncs(clock, self._worker.wake, lambda: self._worker.is_stopping)
         self._moved_high_watermarks: list[TopicPartition] = []
         # Of the response that is being applied.
         self._received: list[tuple[TopicPartition, Partition, int]] = []
@@ -281,8 +281,8 @@ class ReplicaFetcher:
         if (start := log.stored_start) != log.start.offset:  # DeleteRecords waits for the start that is told here
             log.env.disks[log.parent_dir].submit(Lane.URGENT, log.store_start, [tp])
             self._storing.append(tp)
-        if partition.is_on_one_machine and log.config.syncs_sole_copy and log.local.synced[0] < log.local.end[0]:
-            self._unsynced.append(log)
+        if log.config.syncs_by_default and log.local.synced[0] < log.local.end[0]:
+            self._syncs.unsynced[log] = partition
         item = (
             state.topic_id,
             state.fetch_offset,
@@ -299,9 +299,10 @@ class ReplicaFetcher:
             if self._storing:
                 self._states.changed |= dict.fromkeys(self._storing)
                 self._storing, self._leader.wait_limit_ms = [], _STORING_MS
-        if self._unsynced:
-            unsynced, self._unsynced = self._unsynced, []
-            sync_together(unsynced, self._clock, lambda: self._worker.is_stopping)
+        if self._syncs.unsynced:
+            if unsynced := self._syncs.sync():
+                with self._lock:
+                    self._wanted.leave_out(unsynced)
             if self._worker.is_stopping:
                 return False
         wanted = self._wanted.partitions

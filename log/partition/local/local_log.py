@@ -20,6 +20,8 @@ from odradek.log.files.names import DELETED_SUFFIX
 from odradek.log.files.open_file_bound import DEFAULT_OPEN_FILES, OpenFileBound
 from odradek.log.files.seals import unseal
 from odradek.log.files.spare_descriptors import with_spare
+from odradek.log.journal.tail import UnsyncedTail
+from odradek.log.journal.writer import Journal
 from odradek.log.partition.local.background import BackgroundWrites
 from odradek.log.partition.local.changes import APPEND, UNWATCHED
 from odradek.log.partition.local.fetch_data import EMPTY_RANGE, FetchDataInfo
@@ -70,6 +72,8 @@ class LogEnvironment:
         self.clock = clock
         self.scheduler = scheduler
         self.disks = DiskWatch(clock)
+        self.journals: dict[str, Journal] = {}
+        """By the path of the log directory, if it has one. They are added before its logs are loaded."""
         self.writes = BackgroundWrites(scheduler)
         self.bound = bound if bound is not None else OpenFileBound(DEFAULT_OPEN_FILES)
         self.on_io_error = on_io_error
@@ -141,7 +145,6 @@ class LocalLog:
 
     __slots__ = (
         "_flush_lock",
-        "_log_dir",
         "_named",
         "_reads",
         "changes",
@@ -150,9 +153,11 @@ class LocalLog:
         "end",
         "env",
         "last_flushed_ms",
+        "log_dir",
         "recovery_point",
         "segments",
         "synced",
+        "tail",
         "topic_partition",
         "truncations",
     )
@@ -175,11 +180,13 @@ class LocalLog:
         self.end = next_offset
         self.synced = next_offset if recovery_point == next_offset.message_offset else LogOffsetMetadata(recovery_point)
         """The records below this outlast a loss of power. It passes the recovery point, which needs the indexes too."""
+        self.tail: UnsyncedTail | None = None
+        """The appends that the journal's next round takes. Without it, the next sync is the log's own."""
         self._named: LogSegment | None = None  # the newest segment whose directory entry `sync` has covered
         self.changes = UNWATCHED
         """A broker's partition replaces this with its own."""
         self.env = env
-        self._log_dir = env.disks[self.parent_dir]
+        self.log_dir = env.disks[self.parent_dir]
         self.last_flushed_ms = env.clock.wall_ms()
         # A file counts as clean from the start of its sync, so a second flush has to wait for the first.
         self._flush_lock: TracedLock | None = None  # made at the first flush: thousands of logs are idle
@@ -230,14 +237,16 @@ class LocalLog:
             active.checked.begin_writes(first_offset, active.size, now_ns)
         position = active.append(first_offset, last_offset, max_timestamp, offset_of_max_timestamp, records)
         self.end = tuple.__new__(LogOffsetMetadata, (last_offset + 1, active.base_offset, active.records.size))
-        self._log_dir.appended += len(records)
+        if self.tail is not None and not self.tail.add(records):
+            self.tail = None
+        self.log_dir.appended += len(records)
         self.env.written_ns[self.topic_partition] = now_ns
         changes = self.changes
         if (watchers := changes.of_end or changes.of_committed) or changes.newest:
             self.env.newest.add(changes, bool(watchers), first_offset, position, records, now_ns)
             changes.announce(APPEND)
         if self.env.disks.reserves.is_tight:
-            self.env.disks.reserves.spend(self._log_dir.path)
+            self.env.disks.reserves.spend(self.log_dir.path)
 
     def roll(self, expected_next_offset: int = 0) -> LogSegment:
         """Seal the active segment and start a new one at max(`expected_next_offset`, log end offset).
@@ -245,7 +254,7 @@ class LocalLog:
         If the active segment is empty and has that base offset already, its files are made anew. Raises `LogError` if
         another segment has that base offset or a higher one.
         """
-        base_offset = max(expected_next_offset, self.log_end_offset)
+        base_offset, self.tail = max(expected_next_offset, self.log_end_offset), None
         active = self.segments.active
         existing = self.segments.get(base_offset)
         if existing is not None:
@@ -432,6 +441,11 @@ class LocalLog:
             if segments and segments[-1] is not self._named:
                 fsync_directory(self.directory)
                 self._named = segments[-1]
+
+    def note_new_name(self) -> None:
+        """Have the next `sync` cover the directory, which has a new file."""
+        with self._lock_of_flushes():
+            self._named = None
 
     def _lock_of_flushes(self) -> TracedLock:
         if self._flush_lock is None:

@@ -24,6 +24,7 @@ from odradek.log.files.names import DirectoryKind, offset_file, parse_dir_name, 
 from odradek.log.producers.snapshot import SNAPSHOT_SUFFIX, read_snapshot
 from odradek.log.records.batch import RecordBatch
 from odradek.log.segments.txn_index import TransactionIndex
+from odradek.log.tools.unreplayed import find_unreplayed
 from odradek.log.topic_partition import TopicPartition
 from odradek.spark_jobs.connector.offsets.open_transactions import warn_of
 from odradek.spark_jobs.connector.reading.pushdown import Bounds
@@ -44,7 +45,7 @@ Aborted = tuple[int, int, int]
 
 
 class SegmentsError(ValueError):
-    """A path that holds no partition, or one that holds a partition twice."""
+    """A path that holds no partition, one that holds a partition twice, or one whose journal needs a replay."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +109,10 @@ def partition_directories(paths: Iterable[str]) -> dict[TopicPartition, list[Pat
             raise SegmentsError(
                 f"{path} is not a partition directory and does not contain any partition directory with segment files"
             )
+    for each in find_unreplayed(directory for places in found.values() for directory in places):
+        if each.is_certain:
+            raise SegmentsError(f"{each.directory} {each.message}")
+        logger.warning("%s %s", each.directory, each.message)
     return found
 
 

@@ -59,7 +59,8 @@ class Replicas:
 
         def writing(fd: int, data: Any, position: int) -> int:
             directory, name = path_of_file(fd).split("/")[-2:]
-            if name.endswith(".log") and directory in self.topics:
+            is_new = self.cluster.runtime.current.name != "main"  # a start writes old records again
+            if name.endswith(".log") and directory in self.topics and is_new:
                 self._judged(self._appending, self.topics[directory], bytes(data))
             done = pwrite(fd, data, position)
             if name.endswith(".log"):  # brokers compare its age with their clock

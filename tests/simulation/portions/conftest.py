@@ -18,7 +18,7 @@ from odradek.network.protocol.messages.create_topics import (
 )
 from tests.simulation.isolated.scripted import Scripted
 from tests.simulation.isolated.site import CONFIG
-from tests.simulation.real.brokers import Cluster
+from tests.simulation.real.brokers import SYNCS, Cluster
 from tests.simulation.real.scripted_site import TP
 from tests.simulation.tiered.run import import_tiering
 from tests.support import wire
@@ -92,7 +92,7 @@ def start(tmp_path, caplog):
     def start(order=(4, 1, 2, 3), settings=None):
         config = (
             CONFIG
-            | {"zookeeper.session.timeout.ms": "6000", "controller.socket.timeout.ms": "30000"}
+            | {"zookeeper.session.timeout.ms": "6000", "controller.socket.timeout.ms": "30000", SYNCS: "false"}
             | (settings or {})
         )
         site = ManyPartitions(stack.enter_context(Cluster(0, tmp_path, 4, config)), Counter())

@@ -18,6 +18,8 @@ from odradek.broker.server.broker_server import BrokerServer
 from odradek.controller.topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import PartitionState, decode_partition_state
+from odradek.log.journal import opening
+from odradek.log.management import maintenance
 from odradek.log.management import manager as log_manager
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import SeededChance
@@ -36,11 +38,15 @@ PORT = 9092
 LOG_DIRS = ("a", "b")
 SESSION_MS = 3_000
 CRASH_LOOP_MS = 10_000
+JOURNAL_BYTES, JOURNAL_EMPTYING_MS = 128 << 10, 5_000
+"""A half of the journal takes 15 rounds, so every run reuses it."""
 ALL_LOCKS_EVERY = 4
 """One seed in so many checks the order of all locks; the others leave out those of logs, groups and transactions."""
 _decode_state = lru_cache(maxsize=256)(decode_partition_state)
 
+SYNCS = "odradek.default.sync.enable"
 CONFIG = {
+    SYNCS: "true",
     "zookeeper.connect": "simulation",
     "zookeeper.session.timeout.ms": str(SESSION_MS),
     "num.io.threads": "3",
@@ -110,6 +116,7 @@ class SimBroker:
         self.hangs = 0
         """How many hangs its disks have now."""
         self.power_cuts = 0
+        """Those without syncs, after which it may lack committed records."""
 
     @property
     def up(self) -> bool:
@@ -178,6 +185,8 @@ class SimBroker:
             for log in manager.all_logs():
                 with contextlib.suppress(Exception):
                     log.close_handles()
+            for journal in manager.env.journals.values():
+                journal.close_handle()
             for log_dir in manager._locked():
                 log_dir.unlock(remove=False)
 
@@ -197,7 +206,7 @@ class SimBroker:
 
     def lose_power(self) -> None:
         self.kill()
-        self.power_cuts += 1
+        self.power_cuts += not self.cluster.has_syncs
         self.cluster.disk.lose(self.directory)
 
 
@@ -246,6 +255,8 @@ class Cluster:
         patch(succession, "LifeNote", LifeNotes(self.disk))
         patch(succession, "boot_id", lambda: "simulation")
         patch(succession, "CRASH_LOOP_MS", CRASH_LOOP_MS)
+        patch(opening, "journal_size", lambda _: JOURNAL_BYTES)
+        patch(maintenance, "EMPTYING_MS", JOURNAL_EMPTYING_MS)
         patch(log_manager, "raise_descriptor_limit", lambda: self.descriptors)
         return self
 
@@ -258,6 +269,10 @@ class Cluster:
             self._starts.check_all()
         finally:
             self._installed.__exit__(None, None, None)
+
+    @property
+    def has_syncs(self) -> bool:
+        return (CONFIG | self.config)[SYNCS] == "true"
 
     def coordinates(self, group: str, broker: int) -> bool:
         """Whether ZooKeeper has it lead the partition that keeps the group.

@@ -56,6 +56,8 @@ class Disk:
         self._restoring = False
         self.failing: dict[str, int] = {}
         """Directories that can be written no more, and why: ENOSPC or EIO."""
+        self.failing_sync: str | None = None
+        """The next sync of a file whose path ends so fails, and drops its writes."""
         self.lost_bytes = 0
         self.evicted: set[str] = set()
         """The files whose pages have left the page cache. A broker's first look shows that, and loads them."""
@@ -85,6 +87,10 @@ class Disk:
         if self._failure(fd) == errno.EIO:
             raise OSError(errno.EIO, os.strerror(errno.EIO))
         node = self._of(fd)
+        if self.failing_sync is not None and isinstance(node, File) and _path_of(fd).endswith(self.failing_sync):
+            self.failing_sync = None
+            node.fail_sync()
+            raise OSError(errno.EIO, os.strerror(errno.EIO))
         if node is not None:
             node.sync()
 
@@ -221,9 +227,13 @@ class Disk:
         """What a process reads there now, to be changed and `put` back."""
         return self._checked(directory).copy()
 
-    def _checked(self, directory: str) -> Directory:
+    def node(self, directory: str) -> Directory:
         node = self._find(os.path.abspath(directory))
         assert isinstance(node, Directory)
+        return node
+
+    def _checked(self, directory: str) -> Directory:
+        node = self.node(directory)
         self._check(Path(directory), node)
         return node
 

@@ -25,8 +25,15 @@ class File:
 
     def sync(self) -> None:
         if self.changes:
-            self.durable = bytes(self.content)
+            durable = bytearray(self.durable)
+            for change in self.changes:
+                _apply(durable, change)
+            self.durable = bytes(durable)
             self.changes.clear()
+
+    def fail_sync(self) -> None:
+        """Do what Linux does: the writes stay readable, but no later sync brings them to the disk."""
+        self.changes = [each for each in self.changes if isinstance(each, int)] + [len(self.content)]
 
     def after_power_loss(self, rng: Random) -> bytes:
         """Any beginning of the changes; of those, sectors behind the first may be missing where their size is there."""

@@ -15,6 +15,7 @@ from odradek.controller.zk.ops import Delete, SetData
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.eligible import eligibility_path
 from odradek.controller.zk.znodes.payloads import encode_partition_state
+from odradek.log.config import MAX_INT64
 from odradek.network.protocol.replica_tags import Standing
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.brokers import Cluster
@@ -262,8 +263,8 @@ def a_leader_whose_directory_has_failed_keeps_its_isr(site):
 
 
 def _lead_with_half_a_log(site):
-    """With min.insync.replicas=1, nothing shows that the only in-sync replica has lost its tail."""
-    site.begin(min_insync_replicas=1)
+    """With min.insync.replicas=1 and no journal, nothing shows that the only in-sync replica has lost its tail."""
+    site.begin(min_insync_replicas=1, flush_messages=MAX_INT64)
     site.stop(2, 3)
     site.kill(1)
     site.lose_segments(slice(1, None), HIGH_WATERMARKS, "recovery-point-offset-checkpoint")

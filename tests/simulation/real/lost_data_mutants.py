@@ -6,11 +6,13 @@ from dataclasses import replace
 from pathlib import Path
 
 from odradek.broker.replication import become_leader_or_follower, replica_manager
+from odradek.broker.replication.follower.syncs import FollowerSyncs
 from odradek.broker.replication.follower.truncation.decision import Truncation
 from odradek.broker.replication.follower.truncation.starts import FollowerCuts
 from odradek.broker.replication.health import doubts, last_run
 from odradek.broker.replication.leader import isr_changes as changes
 from odradek.broker.replication.replica.machine import Acknowledged
+from odradek.broker.replication.replica.syncs import LeaderSyncs
 from odradek.controller.elections import ballots
 from odradek.controller.elections.eligibility import Ballot
 from odradek.controller.zk.znodes import topics
@@ -21,7 +23,7 @@ from odradek.log.recovery import loader
 from odradek.network.protocol.replica_tags import Doubt
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations
-from tests.simulation.real import elections
+from tests.simulation.real import elections, power_cuts
 from tests.simulation.real.lost_data import (
     a_controller_misses_that_the_leader_has_restarted,
     a_doubt_outlasts_a_clean_stop,
@@ -221,3 +223,13 @@ def a_doubt_loses_to_a_shorter_log(patch):
 @mutation(Invariant.GOOD_REPLICAS_LEAD, elections.a_silent_replica_delays_the_last_leader_briefly_under_weak_settings)
 def no_wait_ends_by_itself(patch):
     patch.setattr(ballots.Ballots, "come_back", lambda self, wait: None)
+
+
+@mutation(Invariant.DURABILITY, power_cuts.a_leader_keeps_what_it_acknowledged_while_its_only_follower_was_restarting)
+def a_leader_commits_without_its_disk(patch):
+    patch.setattr(LeaderSyncs, "_reached_by_disk", lambda self, log, run=None: log.local.end)
+
+
+@mutation(Invariant.DURABILITY, power_cuts.replicas_that_lose_power_together_keep_what_they_acknowledged)
+def a_follower_fetches_on_without_its_disk(patch):
+    patch.setattr(FollowerSyncs, "sync", lambda self: [])

@@ -1,9 +1,14 @@
-"""Scripted losses of power on a machine that has all replicas of the partition."""
+"""Scripted losses of power on all machines that have a replica of the partition."""
 
 from __future__ import annotations
 
-from odradek.broker.replication.replica_manager import ReplicaManager
+from tests.simulation.real.brokers import SYNCS
 from tests.simulation.real.lost_data import script
+
+
+def _start_syncing(site, *numbers):
+    site.cluster.config = site.cluster.config | {SYNCS: "true"}
+    site.start(*numbers)
 
 
 def _cut_power(site, *numbers):
@@ -14,7 +19,7 @@ def _cut_power(site, *numbers):
 
 @script
 def an_only_replica_keeps_what_it_acknowledged_through_power_cuts(site):
-    site.start(4, 1)
+    _start_syncing(site, 4, 1)
     site.create_topic(replicas=[1])
     for _ in range(5):
         site.produce(30)
@@ -24,15 +29,9 @@ def an_only_replica_keeps_what_it_acknowledged_through_power_cuts(site):
 
 
 @script
-def siblings_keep_what_they_acknowledged_though_their_leader_returns_last(site):
-    create = ReplicaManager.__init__
-
-    def on_one_machine(manager, *arguments, **options):
-        create(manager, *arguments, **options)
-        manager.machine = frozenset({1, 2, 3})
-
-    site.patch(ReplicaManager, "__init__", on_one_machine)
-    site.start(4, 1, 2, 3)
+def replicas_that_lose_power_together_keep_what_they_acknowledged(site):
+    """Their leader returns last."""
+    _start_syncing(site, 4, 1, 2, 3)
     site.create_topic(segment_bytes=1 << 20, min_insync_replicas=1)
     for _ in range(6):
         site.settle(1, 2, 3)
@@ -43,3 +42,17 @@ def siblings_keep_what_they_acknowledged_though_their_leader_returns_last(site):
         site.produce(2)  # or the former leader could still claim its records
         site.start(leader)
     site.check_whole(1, 2, 3)
+
+
+@script
+def a_leader_keeps_what_it_acknowledged_while_its_only_follower_was_restarting(site):
+    _start_syncing(site, 4, 1, 2)
+    site.create_topic(replicas=[1, 2], segment_bytes=1 << 20, min_insync_replicas=1)
+    for _ in range(4):
+        site.settle(1, 2)
+        leader = site.state.leader
+        site.stop(3 - leader)
+        site.produce(100)
+        _cut_power(site, leader)
+        site.start(3 - leader, leader)
+    site.check_whole(1, 2)

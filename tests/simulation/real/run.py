@@ -17,10 +17,10 @@ from odradek.broker.api import import_handlers
 from odradek.log.errors import LogError, StorageError
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
-from tests.simulation.real import ahead, churn, full_disks, hangs, shares
+from tests.simulation.real import ahead, blackouts, churn, full_disks, hangs, shares
 from tests.simulation.real.absences import Absences
 from tests.simulation.real.administrators import TOPICS, Admin, DiskMover, Operator
-from tests.simulation.real.brokers import Cluster, SimBroker, state_of_group
+from tests.simulation.real.brokers import SYNCS, Cluster, SimBroker, state_of_group
 from tests.simulation.real.client import PARTITIONS, Client
 from tests.simulation.real.consumer_history import ConsumerHistory
 from tests.simulation.real.consumer_members import NAME as CONSUMERS
@@ -49,6 +49,8 @@ REST_MS = 60_000
 TRIAL_MS = 15_000
 REPLAY_MS, CHURN_REPLAY_MS = 2_000, 500
 """The mean time between two comparisons of the coordinators with their logs."""
+UNSYNCED = 0.25
+"""The share of the seeds whose brokers have syncs turned off."""
 VARIED = {
     "replica.lag.time.max.ms": ("1500", "1500", "1500", "12000"),
     "replica.fetch.max.bytes": ("1048576", "1048576", "200"),
@@ -83,12 +85,15 @@ class Plan:
     """Whether the clients of `ahead.py` replace the other producers and the groups."""
     has_full_disks: bool = False
     """Whether disks reach their reserves: see `full_disks.py`."""
+    has_blackouts: bool = False
+    """Whether all machines lose their power at once: see `blackouts.py`."""
 
 
 ONE_BROKER = Plan(
     1,
     6_000,
     config={
+        SYNCS: "true",
         "min.insync.replicas": "1",
         "default.replication.factor": "1",
         "offsets.topic.replication.factor": "1",
@@ -130,6 +135,7 @@ class Outcome:
     ahead: Counter[str] = field(default_factory=Counter)
     """See `AheadScenario.counts`."""
     full_disks: Counter[str] = field(default_factory=Counter)
+    blackouts: Counter[str] = field(default_factory=Counter)
 
 
 class Run:
@@ -151,6 +157,7 @@ class Run:
         self.hangs: hangs.Hangs | None = None
         self.ahead: ahead.AheadScenario | None = None
         self.full_disks: full_disks.FullDisks | None = None
+        self.blackouts: blackouts.Blackouts | None = None
 
     def go(self) -> None:
         cluster, rng = self.cluster, Random(f"{self.cluster.seed} run")
@@ -167,6 +174,8 @@ class Run:
         cluster.net.taps.append(KnownTopics(cluster, self.znodes, self.history))
         self.replays = Replays(cluster, self.history, CHURN_REPLAY_MS if self.plan.has_churn else REPLAY_MS)
         cluster.config = {name: rng.choice(values) for name, values in VARIED.items()} | self.plan.config
+        if Random(f"{cluster.seed} syncs").random() < UNSYNCED:
+            cluster.config = {SYNCS: "false"} | cluster.config
         cluster.descriptors = rng.choice((12, 1_000))
         if self.plan.has_shares:
             cluster.config = shares.CONFIG | cluster.config
@@ -190,6 +199,10 @@ class Run:
             cluster.config = full_disks.CONFIG | cluster.config
             self.full_disks = full_disks.FullDisks(cluster, self.history)
             repertoire = self.full_disks.repertoire
+        if self.plan.has_blackouts:
+            cluster.config[SYNCS] = "true"
+            self.blackouts = blackouts.Blackouts(cluster)
+            repertoire = self.blackouts.repertoire
         self.faults = Faults(cluster, self.znodes, self.plan.faults, self.plan.only, repertoire)
         cluster.start()
         admin = Admin(cluster, "admin", self.history)
@@ -215,6 +228,9 @@ class Run:
             self.faults.first(ahead.HANDOVER)
         if self.full_disks is not None:
             self.faults.first(full_disks.FILL)
+        if self.blackouts is not None:
+            cluster.runtime.run_for(1_000)  # so that the logs have joined their journals
+            self.faults.first(blackouts.POWER_CUT)
         while cluster.runtime.now_ms() < end:
             self.faults.next()
         if self.hangs is not None:
@@ -471,4 +487,5 @@ def _run(seed: int, plan: Plan) -> Outcome:
         Counter() if one.losses is None else one.losses.counts, Counter() if one.hangs is None else one.hangs.counts,
         Counter() if one.ahead is None else one.ahead.counts,
         Counter() if one.full_disks is None else one.full_disks.counts,
+        Counter() if one.blackouts is None else one.blackouts.counts,
     )  # fmt: skip

@@ -12,7 +12,7 @@ import pytest
 from odradek.log.deletion.cuts import cut_tail, start_over
 from odradek.log.errors import StorageError
 from odradek.log.files import checkpoint
-from odradek.log.partition import durability
+from odradek.log.partition import durability, journaling
 from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
 from odradek.log.partition.local import local_log
 from odradek.log.partition.local.background import DELAY_MS
@@ -247,7 +247,7 @@ def test_the_name_of_a_new_directory_is_synced_once_and_first(
         synced.append(os.fspath(path))
         really(path)
 
-    for module in (checkpoint, local_log, durability):
+    for module in (checkpoint, local_log, durability, journaling):
         monkeypatch.setattr(module, "fsync_directory", noted)
     log = harness.open()
     assert synced == []

@@ -64,7 +64,6 @@ class Broker:
         self.alter_partition: Any = None
         self.delayed: Any = SimpleNamespace(num_delete_records=0, check_all=lambda tp: None)
         self.isr_meters: Any = None
-        self.machine = frozenset({1})
 
     def is_alive(self, broker_id: int) -> bool:
         return True

@@ -1,4 +1,4 @@
-"""Where one machine has all replicas of a partition, its disk acts as a follower."""
+"""A leader has a record once its disk has it."""
 
 import errno
 import os
@@ -9,7 +9,12 @@ from pathlib import Path
 import pytest
 
 from odradek.broker.config.dynamic.view import Source
+from odradek.controller.topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from odradek.log.config import MAX_INT64
+from odradek.log.directory.log_dir import SYNCERS
+from odradek.log.journal.layout import JOURNAL_FILE
+from odradek.log.journal.tail import MAX_TAIL_BYTES
+from odradek.log.management import maintenance, sync_rounds
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_records import (
@@ -43,22 +48,35 @@ NONE = ErrorCode.NONE
 
 @pytest.fixture(scope="module")
 def broker(tmp_path_factory):
-    with driven_broker(tmp_path_factory.mktemp("sole"), {**SYNCS, "transaction.state.log.num.partitions": "1"}) as made:
-        yield made
+    settings = {**SYNCS, "transaction.state.log.num.partitions": "1"}
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(maintenance, "EMPTYING_MS", MAX_INT64)  # or its syncs would be counted
+        with driven_broker(tmp_path_factory.mktemp("syncs"), settings) as made:
+            yield made
+
+
+@pytest.fixture(autouse=True)
+def no_disk_is_quick(monkeypatch):
+    """The tests' thread is the event loop, and must not be the one that waits for a sync."""
+    monkeypatch.setattr(sync_rounds, "QUICK_MS", 0)
+
+
+def has_records(path):
+    return path.suffix == ".log" or path.name == JOURNAL_FILE
 
 
 class Disk:
-    """Notes the path of each sync, and can keep those of segments waiting."""
+    """Notes the path of each sync, and can keep those of segments and journals waiting."""
 
     def __init__(self, monkeypatch):
-        self.synced, self.waiting, self.error = [], [], None
+        self.synced, self.waiting, self.error, self.on_loop = [], [], None, 0
         self._open, fsync, loop = threading.Event(), os.fsync, threading.get_ident()
         self._open.set()
 
         def sync(fd):
             path = Path(path_of(fd))
-            if path.suffix == ".log":
-                assert threading.get_ident() != loop
+            if has_records(path):
+                self.on_loop += threading.get_ident() == loop
                 self.waiting.append(path)
                 self._open.wait(TIMEOUT_S)
                 self.waiting.remove(path)
@@ -82,7 +100,13 @@ class Disk:
         eventually(lambda: len(self.waiting) == syncs, "syncs in progress")
 
     def syncs_of(self, topic):
-        return sum(each.suffix == ".log" and each.parent.name.startswith(topic) for each in self.synced)
+        """Those of the topic's segments, and of the journal."""
+        own = sum(each.suffix == ".log" and each.parent.name.startswith(topic) for each in self.synced)
+        return own + self.rounds
+
+    @property
+    def rounds(self):
+        return sum(each.name == JOURNAL_FILE for each in self.synced)
 
 
 @pytest.fixture
@@ -110,11 +134,11 @@ def is_waiting(broker, client):
     return not client.has_response
 
 
-def lead(broker, topic, replicas, adding=()):
+def lead(broker, topic, replicas):
     partition = broker.partition(topic)
     state = LeaderAndIsrPartitionState(
         leader=1, leader_epoch=partition.leader_epoch + 1, isr=[1], partition_epoch=partition.partition_epoch + 1,
-        replicas=replicas, adding_replicas=list(adding),
+        replicas=replicas,
     )  # fmt: skip
     partition.make_leader(state, partition.topic_id)
 
@@ -149,12 +173,73 @@ def test_the_writes_that_arrive_during_a_sync_share_the_next(broker, disk, confi
     assert disk.syncs_of(topic) == 2
 
 
-def test_logs_sync_in_parallel(broker, disk):
-    topic = written_topic(broker, partitions=6)
+def wide_write(topic, partitions, acks=-1):
+    request = write(topic, acks)
+    each = (write(topic, partition=number).topic_data[0].partition_data[0] for number in range(partitions))
+    request.topic_data[0].partition_data = list(each)
+    return request
+
+
+def test_the_partitions_of_a_request_share_their_syncs(broker, disk):
+    """Another thread may begin a round before the last partition has been appended to."""
+    topic = written_topic(broker, partitions=100)
+    disk.synced.clear()
     with disk.slow():
-        clients = send(broker, *(write(topic, partition=number) for number in range(6)))
-        disk.wait_for(6)
-    assert [*map(results, clients)] == [[(NONE, 1)]] * 6
+        (client,) = send(broker, wide_write(topic, 100))
+    assert results(client) == [(NONE, 1)] * 100
+    assert len(disk.synced) == disk.rounds <= 2
+
+
+def test_a_write_and_a_commit_do_not_queue_behind_another_clients_partitions(broker, disk):
+    wide, other = written_topic(broker, partitions=100), written_topic(broker)
+    offsets = [OffsetCommitRequestTopic(name=other, partitions=[OffsetCommitRequestPartition(committed_offset=1)])]
+    commit, committer = OffsetCommitRequest(group_id="group", topics=offsets), broker.client()
+    broker.call(commit, 8)
+    disk.synced.clear()
+    with disk.slow():
+        assert results(*send(broker, wide_write(wide, 100, acks=1))) == [(NONE, 1)] * 100
+        disk.wait_for(1)
+        (writer,) = send(broker, write(other))
+        committer.send(commit, 8)
+        broker.turn(committer)
+    assert (results(writer), committer.response().topics[0].partitions[0].error_code) == ([(NONE, 1)], 0)
+    assert [each.name for each in disk.synced] == [JOURNAL_FILE] * 2
+
+
+def test_first_syncs_run_in_parallel_and_delay_no_round(broker, disk, monkeypatch):
+    old, new = written_topic(broker), new_topic(broker, partitions=SYNCERS + 4)
+    monkeypatch.setitem(globals(), "has_records", lambda path: path.suffix == ".log")
+    with disk.slow():
+        (first,) = send(broker, wide_write(new, SYNCERS + 4))
+        disk.wait_for(SYNCERS)
+        assert results(*send(broker, write(old))) == [(NONE, 1)]
+    assert results(first) == [(NONE, 0)] * (SYNCERS + 4)
+
+
+def test_a_large_end_is_synced_in_its_segment_and_the_next_in_the_journal(broker, disk):
+    topic = written_topic(broker)
+    disk.synced.clear()
+    for offset, size in enumerate((MAX_TAIL_BYTES, 1), 1):
+        assert results(*send(broker, write(topic, size=size))) == [(NONE, offset)]
+    assert [each.name for each in disk.synced] == [f"{0:020}.log", JOURNAL_FILE]
+
+
+def test_only_a_lone_write_that_waits_for_a_quick_disk_syncs_on_the_loop(broker, disk, monkeypatch):
+    def syncs_on_loop(acks=-1):
+        before, count = disk.on_loop, readable(broker, topic)
+        send(broker, write(topic, acks))
+        eventually(lambda: readable(broker, topic) > count, "the record")
+        return disk.on_loop > before
+
+    topic = written_topic(broker)
+    assert not syncs_on_loop()
+    monkeypatch.setattr(sync_rounds, "QUICK_MS", 1e6)
+    monkeypatch.setattr(sync_rounds, "HALTING_MS", 1e6)
+    eventually(syncs_on_loop, "enough quick rounds")
+    assert not any(syncs_on_loop(acks=1) for _ in range(5))
+    monkeypatch.setattr(sync_rounds, "HALTING_MS", 0)
+    syncs_on_loop()
+    assert not any(syncs_on_loop() for _ in range(5))
 
 
 def test_the_starts_of_a_wide_deletion_are_stored_in_parallel(broker, monkeypatch):
@@ -188,6 +273,10 @@ def test_the_names_of_a_new_log_and_of_a_new_segment_are_synced(broker, disk, mo
 
 
 def test_the_internal_topics_wait_too(broker, disk):
+    def is_synced(name):
+        local = broker.partition(name).log.local
+        return local.synced.message_offset == local.log_end_offset
+
     topic, initialize = written_topic(broker), InitProducerIdRequest(transactional_id="t", transaction_timeout_ms=9_000)
     broker.call(FindCoordinatorRequest(key="t", key_type=1), 1)
     eventually(lambda: not broker.call(initialize, 1).error_code, "the transaction coordinator")
@@ -197,36 +286,18 @@ def test_the_internal_topics_wait_too(broker, disk):
         committer.send(OffsetCommitRequest(group_id="group", topics=offsets), 8)
         producer.send(initialize, 1)
         broker.turn(committer, producer)
-        disk.wait_for(2)
-        assert {each.parent.name for each in disk.waiting} == {"__consumer_offsets-0", "__transaction_state-0"}
+        eventually(lambda: disk.waiting and not any(map(is_synced, (OFFSETS_TOPIC, TRANSACTION_TOPIC))), "the appends")
         assert (is_waiting(broker, committer), is_waiting(broker, producer)) == (True, True)
     assert (committer.response().topics[0].partitions[0].error_code, producer.response().error_code) == (0, 0)
 
 
-@pytest.mark.parametrize(
-    ("replicas", "adding", "machine", "waits"),
-    [([1, 2], [], {1}, False), ([1, 2], [2], {1}, True), ([1, 2], [], {1, 2}, True), ([1, 2, 3], [], {1, 2}, False)],
-    ids=["two machines", "the second is being added", "two processes", "two processes and another machine"],
-)
-def test_only_a_settled_replica_on_another_machine_replaces_the_disk(broker, disk, replicas, adding, machine, waits):
-    topic = written_topic(broker)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(broker.context.replica_manager, "machine", frozenset(machine))
-        lead(broker, topic, replicas, adding)
-    with disk.slow():
-        assert results(*send(broker, write(topic, acks=1))) == [(NONE, 1)]
-        assert readable(broker, topic) == (1 if waits else 2)
-    eventually(lambda: readable(broker, topic) == 2, "the record")
-
-
-def test_a_log_is_synced_when_its_other_machine_is_removed(broker, disk):
+def test_a_leader_with_other_replicas_waits_for_its_disk_too(broker, disk):
     topic = written_topic(broker)
     lead(broker, topic, [1, 2])
-    disk.synced.clear()
-    assert results(*send(broker, write(topic))) == [(NONE, 1)]
-    assert disk.syncs_of(topic) == 0
-    lead(broker, topic, [1])
-    eventually(lambda: disk.syncs_of(topic) == 1, "the sync")
+    with disk.slow():
+        assert results(*send(broker, write(topic, acks=1))) == [(NONE, 1)]
+        assert readable(broker, topic) == 1
+    eventually(lambda: readable(broker, topic) == 2, "the record")
 
 
 @pytest.mark.parametrize("acks", [-1, 1])
@@ -239,7 +310,7 @@ def test_an_explicit_flush_messages_syncs_as_in_kafka(broker, disk, acks):
         assert (readable(broker, topic), is_waiting(broker, third)) == (2, True)
     assert results(third) == [(NONE, 2)]
     assert results(*send(broker, write(topic, acks))) == [(NONE, 3)]
-    assert disk.syncs_of(topic) == 1
+    assert (disk.syncs_of(topic), disk.rounds) == (1, 0)
 
 
 def test_the_syncs_are_described_as_flush_messages(broker):
@@ -263,7 +334,7 @@ def test_a_dynamic_setting_with_the_default_value_ends_the_syncs_until_it_is_del
         config = AlterableConfig(name="log.flush.interval.messages", config_operation=operation, value=str(MAX_INT64))
         resource = AlterConfigsResource(resource_type=4, resource_name="", configs=[config])
         assert not broker.call(IncrementalAlterConfigsRequest(resources=[resource]), 1).responses[0].error_code
-        eventually(lambda syncs=syncs: log.config.syncs_sole_copy == syncs, "the setting")
+        eventually(lambda syncs=syncs: log.config.syncs_by_default == syncs, "the setting")
         disk.synced.clear()
         assert results(*send(broker, write(topic))) == [(NONE, 1 + operation)]
         assert disk.syncs_of(topic) == syncs

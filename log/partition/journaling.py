@@ -1,0 +1,167 @@
+"""How a partition log makes its records durable: by a sync of its own segments, or through its directory's journal.
+
+The journal only continues what is durable. So a log *joins* it by a sync of its own, which begins a *term* for the
+active segment. It *leaves* it before that segment is cut, replaced or deleted. The link is written under `files_lock`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import NamedTuple
+
+from odradek.log.errors import CorruptRecordError
+from odradek.log.files.checkpoint import fsync_directory
+from odradek.log.files.read_errors import read_at
+from odradek.log.journal.layout import ANCHOR_BYTES, pack_source
+from odradek.log.journal.link import JournalLink, write_link
+from odradek.log.journal.tail import UnsyncedTail
+from odradek.log.journal.writer import Journal
+from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.state import LogBase
+from odradek.log.segments.segment import LogSegment
+
+
+class TakenTail(NamedTuple):
+    piece: bytes
+    end: LogOffsetMetadata
+    truncations: int
+
+
+class LogJournaling(LogBase):
+    """The methods that touch the disk raise `StorageError`, unless they say otherwise."""
+
+    __slots__ = ()
+
+    # ---- its own segments
+
+    def sync(self) -> None:
+        """Make the records durable in the segments, and raise `local.synced` unless the log was cut meanwhile.
+
+        The leader epochs and the indexes can wait for a flush: a recovery finds them in the batches.
+        """
+        local = self.local
+        with self.lock:
+            end, truncations = local.end, local.truncations
+        try:
+            self._sync_segments(end.message_offset + 1)  # with an active segment that is still empty
+            if self.link is not None:
+                with self.files_lock:
+                    is_current = local.truncations == truncations and not self.has_failed
+                    if is_current and end.message_offset > self.link.synced_offset:
+                        self._store_link(self.link._replace(synced_offset=end.message_offset))
+        except OSError as error:
+            raise self.storage_error(f"syncing {self.topic_partition}", error) from error
+        # After a failure the kernel may have dropped the pages, and then reports success.
+        if not self.has_failed:
+            self.note_synced(end, truncations)
+
+    def note_synced(self, end: LogOffsetMetadata, truncations: int) -> None:
+        """Raise `local.synced` to an earlier end of the log, unless the log has been cut since."""
+        local = self.local
+        with self.lock:
+            if local.truncations == truncations and end.message_offset >= local.synced.message_offset:
+                local.synced = end
+
+    def _sync_segments(self, offset: int) -> None:
+        # The recovery point rises with the log start offset, past records that only the journal may have.
+        since = None if self.link is None else min(self.link.synced_offset, self.recovery_point)
+        self._write_through(partial(self.local.sync, since=since), offset)
+
+    def _write_through(self, write: Callable[[int], None], offset: int) -> None:
+        if not self.name_is_durable:
+            fsync_directory(self.parent_dir)
+            self.name_is_durable = True
+        try:
+            write(offset)
+        except FileNotFoundError:
+            # The directory is being renamed, for a deletion or a move: the disk is well.
+            with self.lock:
+                if not self.offline:
+                    write(offset)
+                    fsync_directory(self.directory)
+
+    # ---- the journal
+
+    def join_journal(self, journal: Journal) -> None:
+        """`sync`, and keep what is appended from now on for the journal's rounds."""
+        local = self.local
+        with self.io(f"joining the journal with {self.topic_partition}"):
+            if self.link is None:
+                self.create_link(local.synced.message_offset)
+            with self.lock:
+                segment = local.segments.active
+                tail = local.tail = UnsyncedTail(segment.size, journal.tail_memory)
+        self.sync()
+        with self.io(f"joining the journal with {self.topic_partition}"), self.files_lock:
+            link = self.link
+            if link is None or local.tail is not tail or self.has_failed:
+                return
+            size, file = min(tail.position, ANCHOR_BYTES), segment.records.open()
+            try:
+                before = read_at(file.fd, size, tail.position - size)
+            except CorruptRecordError:  # the scrub's matter; the log goes on with its own syncs
+                return
+            if not link.is_open or link.base_offset != segment.base_offset:
+                log_id, term = link.log_id or next(journal.log_ids), link.term + 1
+                link = JournalLink(link.synced_offset, journal.journal_id, log_id, term, segment.base_offset, True)
+                self._store_link(link, sync=True)
+            tail.open(pack_source(local.name, link.log_id, link.term, link.base_offset), before)
+
+    def create_link(self, synced_offset: int) -> None:
+        """Write a link without a term. The next sync makes its name durable. Raises `OSError`."""
+        with self.files_lock:
+            if self.link is None and not self.offline:
+                self._store_link(JournalLink(synced_offset))
+                self.local.note_new_name()
+
+    def take_tail(self) -> TakenTail | None:
+        """Hand what has been appended since the last call to a round. None if the log has to `join_journal` first."""
+        local = self.local
+        with self.lock:
+            if (tail := local.tail) is None or not tail.source or self.offline:
+                return None
+            return tuple.__new__(TakenTail, (tail.take(local.end[0]), local.end, local.truncations))
+
+    def drop_tail(self) -> None:
+        """Keep no more appends for the journal, as when it has refused a piece that later ones would continue."""
+        with self.lock:
+            self.local.tail = None
+
+    def sync_journaled(self, offset: int) -> None:
+        """Sync the segments with the records below `offset`, if the journal may be all that has them."""
+        if (link := self.link) is not None and link.is_open and link.synced_offset < offset and not self.offline:
+            self.sync()
+
+    def leave_journal(self, end_offset: int) -> None:
+        """Sync the segments, and durably void the journal's pieces, before the log is cut to `end_offset`.
+
+        The caller has both locks. Raises `OSError`.
+        """
+        self.local.tail = None
+        if (link := self.link) is not None:
+            self._end_term(link._replace(synced_offset=min(link.synced_offset, end_offset)))
+
+    def leave_journal_with(self, closed: Iterable[LogSegment]) -> None:
+        """`leave_journal` if the term is for one of the closed segments, which are about to be replaced or deleted.
+
+        The caller has `files_lock`. Raises `OSError`.
+        """
+        link = self.link
+        if link is not None and link.is_open and any(each.base_offset == link.base_offset for each in closed):
+            self._end_term(link)
+
+    def _end_term(self, link: JournalLink) -> None:
+        if link.is_open:
+            self.local.sync(self.log_end_offset, since=min(link.synced_offset, self.recovery_point))
+        self._store_link(link._replace(is_open=False), sync=link.is_open)
+
+    def _close_link(self) -> None:
+        """End the term of a log that has been closed. Its pieces could do no harm, so this need not be durable."""
+        self.local.tail = None
+        if self.link is not None and self.link.is_open and not self.has_failed:
+            self._store_link(self.link._replace(synced_offset=self.log_end_offset, is_open=False))
+
+    def _store_link(self, link: JournalLink, *, sync: bool = False) -> None:
+        write_link(self.directory, link, sync=sync)
+        self.link = link

@@ -1,0 +1,48 @@
+"""Makes durable what a recovery has kept beyond a log's last successful sync.
+
+Linux marks the pages of a failed sync clean. A broker that restarts without a reboot then reads records which are not
+on the disk, and which no sync would write. So they are written again.
+"""
+
+from __future__ import annotations
+
+from odradek.log.config import MAX_INT64
+from odradek.log.errors import CorruptRecordError
+from odradek.log.files.handles import keeping_modified_time, pwrite_fully
+from odradek.log.files.read_errors import read_at
+from odradek.log.journal.link import JournalLink
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.segments.segment import LogSegment
+
+_CHUNK_BYTES = 1 << 20
+
+
+def rewrite_unsynced(log: PartitionLog, link: JournalLink | None) -> None:
+    """Rewrite and sync the records beyond the recovery point and the `link` that the log had before its recovery.
+
+    A log whose settings ask for no syncs is left to the operating system. Raises `OSError` and `StorageError`.
+    """
+    local, end = log.local, log.log_end_offset
+    if not log.config.syncs_by_default and log.config.flush_messages == MAX_INT64:
+        return
+    synced = min(max(log.recovery_point, 0 if link is None else link.synced_offset), end)
+    if log.recovery_point < end and log.parent_dir in log.env.journals:
+        log.create_link(synced)  # the loader has removed it, and the next crash may come before the next sync
+    if synced == end:
+        local.synced = local.end
+        return
+    for segment in local.segments.from_floor(synced):
+        with keeping_modified_time(segment.path):
+            _rewrite(segment, synced)
+    log.sync()
+
+
+def _rewrite(segment: LogSegment, offset: int) -> None:
+    file = segment.records.open()
+    segment.records.dirty = True
+    for position in range(segment.size_below(offset), segment.size, _CHUNK_BYTES):
+        try:
+            data = read_at(file.fd, min(_CHUNK_BYTES, segment.size - position), position)
+        except CorruptRecordError:  # it is not in the page cache, and the loader has recorded the damage
+            continue
+        pwrite_fully(file.fd, data, position)

@@ -1,0 +1,103 @@
+"""A mutant without each sync of the journal, and without each rule that keeps a replay harmless."""
+
+import sys
+
+from odradek.log.journal import layout, link, writer
+from odradek.log.partition.journaling import LogJournaling
+from odradek.log.partition.local.local_log import LocalLog
+from odradek.log.recovery import journal_replay, unsynced
+from tests.simulation.invariants import Invariant
+from tests.simulation.planted import Mutations
+from tests.simulation.power.run import run
+from tests.simulation.seeds import find_mutants, fix_hashes
+
+MUTATIONS = Mutations()
+CAUGHT_BY = {}
+"""The steps that catch each mutant."""
+
+
+def mutation(invariant, *script):
+    def add(plant):
+        CAUGHT_BY[plant.__name__] = script
+        return MUTATIONS.add(invariant)(plant)
+
+    return add
+
+
+def skip(patch, owner, name, *, within):
+    """Leave out the calls of a function that are made below the function `within`."""
+    function = getattr(owner, name)
+
+    def unless_within(*arguments, **named):
+        frame = sys._getframe(1)
+        while frame is not None and frame.f_code.co_name != within:
+            frame = frame.f_back
+        return function(*arguments, **named) if frame is None else None
+
+    patch.setattr(owner, name, unless_within)
+
+
+@mutation(Invariant.DURABILITY, "write", "write")
+def a_round_does_not_sync(patch):
+    skip(patch, writer, "full_sync", within="_write")
+
+
+@mutation(Invariant.DURABILITY, "write", "write")
+def a_log_joins_without_a_sync_of_its_segment(patch):
+    skip(patch, LocalLog, "_timed_flush", within="join_journal")
+
+
+@mutation(Invariant.DURABILITY, "write", "write")
+def a_new_term_is_not_synced(patch):
+    skip(patch, link, "full_sync", within="join_journal")
+
+
+@mutation(Invariant.DURABILITY, "write", "write")
+def a_log_joins_without_a_sync_of_its_names(patch):
+    skip(patch, sys.modules[LocalLog.__module__], "fsync_directory", within="join_journal")
+
+
+@mutation(Invariant.DURABILITY, "write", "write", "empty", "empty")
+def a_checkpoint_syncs_no_segment(patch):
+    patch.setattr(LogJournaling, "sync_journaled", lambda log, offset: None)
+
+
+@mutation(Invariant.NO_FALSE_ALARM, *["write", "write", "write", "checkpoint"] * 4)
+def a_checkpoint_does_not_sync_the_head(patch):
+    skip(patch, writer, "full_sync", within="_checkpoint")
+
+
+@mutation(Invariant.DURABILITY, "truncate", "truncate")
+def a_term_ends_without_a_sync_of_its_segment(patch):
+    skip(patch, LocalLog, "sync", within="_end_term")
+
+
+@mutation(Invariant.DELETED_STAYS, "truncate", "truncate")
+def the_end_of_a_term_is_not_synced(patch):
+    skip(patch, link, "full_sync", within="_end_term")
+
+
+@mutation(Invariant.NO_FALSE_ALARM, "write", "write", "compact", "delete_records")
+def a_term_outlasts_its_segment(patch):
+    patch.setattr(LogJournaling, "leave_journal_with", lambda log, closed: None)
+
+
+@mutation(Invariant.DURABILITY, "write", "write")
+def a_replay_syncs_no_segment(patch):
+    patch.setattr(journal_replay, "full_sync", lambda fd: None)
+
+
+@mutation(Invariant.NO_FALSE_ALARM, "write", "write", "fail_sync", "start_over", "start_over")
+def old_entries_count_as_live(patch):
+    entries = layout._live_entries
+    patch.setattr(layout, "_live_entries", lambda fd, head, size: entries(fd, head._replace(first_sequence=0), size))
+
+
+@mutation(Invariant.DURABILITY, "fail_sync", "fail_sync")
+def a_recovery_trusts_the_page_cache(patch):
+    patch.setattr(unsynced, "pwrite_fully", lambda fd, data, position: None)
+
+
+if __name__ == "__main__":
+    fix_hashes(__spec__.name)
+    raise SystemExit(find_mutants(__spec__.name, MUTATIONS, lambda name, seed: run(seed, CAUGHT_BY[name])))
