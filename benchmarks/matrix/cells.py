@@ -81,8 +81,8 @@ class Cell:
         return 3 if self.secured or self.replicas == 3 else 1
 
     @property
-    def is_lone_write(self) -> bool:
-        return self.brokers == 1 and self.kind != "catchup"
+    def writes(self) -> bool:
+        return self.kind != "catchup"
 
     @property
     def unit(self) -> str:

@@ -30,6 +30,7 @@ from odradek.processes.count import usable_cores
 from tests.reference.kafka import ReferenceUnavailableError, libraries
 from tests.support.certificates import Authority, of_listener, server_settings
 from tests.support.cluster import NO_SYNCS, SYNCS, Cluster, Kind
+from tests.support.disks import slow_syncs
 from tests.support.paths import ROOT
 from tests.support.zookeeper_servers import zookeeper_server
 
@@ -73,6 +74,8 @@ class Variant:
     """For `odradek server --processes`, in a cluster of one machine."""
     heap_mb: int | None = None
     """For a Kafka whose heap is not that of its start script."""
+    sync_delay_ms: float = 0
+    """What each of its syncs takes beyond the disk's own time."""
 
 
 ODRADEK = Variant("odradek")
@@ -81,10 +84,10 @@ CORES = Variant("cores", processes=usable_cores())
 KAFKA = Variant("kafka", "kafka")
 
 
-def with_syncs(variant: Variant) -> Variant:
+def with_syncs(variant: Variant, delay_ms: float = 0) -> Variant:
     """Odradek's default, or the setting with which Kafka survives a loss of power too."""
     settings = {"log.flush.interval.messages": "1"} if variant.kind == "kafka" else SYNCS
-    return replace(variant, settings={**settings, **variant.settings})
+    return replace(variant, settings={**settings, **variant.settings}, sync_delay_ms=delay_ms)
 
 
 def with_heap(kafka: Variant, heap_mb: int) -> Variant:
@@ -123,6 +126,8 @@ class Target:
         ports = _add_tls_listeners(cluster) if tls else {}
         for broker in cluster.brokers:
             broker.tree, broker.environment = variant.tree, {"PYTHONPATH": str(variant.tree), **variant.environment}
+            if variant.sync_delay_ms:
+                slow_syncs(broker.directory / "sync-delay", variant.sync_delay_ms, broker.environment)
             if variant.heap_mb is not None:
                 broker.kafka_command = partial(kafka_command, libraries(), heap=f"{variant.heap_mb}m")
         if variant.processes > 1:

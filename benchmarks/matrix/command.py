@@ -1,7 +1,8 @@
 """Odradek beside Apache Kafka on a matrix of realistic workloads. docs/development/microbenchmarks.md has the method.
 
     python -m benchmarks.matrix                          the fixed cells, about 10 minutes
-    python -m benchmarks.matrix --synced                 one broker's writes: the default beside flush.messages=1
+    python -m benchmarks.matrix --synced                 all writes: the default beside flush.messages=1
+    python -m benchmarks.matrix --synced --brokers 3     only the replicated ones; --sync-delay 10 for a slower disk
     python -m benchmarks.matrix --seed 7 --cells 10      other cells, about eight minutes
     python -m benchmarks.matrix --tree ../previous       another source tree as a further target
     python -m benchmarks.matrix --kafka-heap 128         Kafka with a smaller heap as a further target
@@ -120,7 +121,9 @@ def _parser() -> argparse.ArgumentParser:
     )
     add = parser.add_argument
     add("--only", default="", help="comma-separated: names of any cells, or parts of the names that --list shows")
-    add("--synced", action="store_true", help="only one broker's writes, synced: in Kafka by flush.messages=1")
+    add("--synced", action="store_true", help="only the writes, synced: in Kafka by flush.messages=1")
+    add("--sync-delay", type=_positive, default=0, metavar="MS", help="with --synced: add this to every sync")
+    add("--brokers", type=int, choices=(1, 3), help="only the cells whose cluster has this size")
     add("--seed", type=int, help="draw cells from this seed instead of the fixed ones")
     add("--cells", type=_positive, help="how many cells to draw (10)")
     add("--list", action="store_true", help="print the names of the cells and exit")
@@ -163,8 +166,12 @@ def _cells(options: argparse.Namespace) -> list[Cell]:
         raise ValueError("--docs needs --cores, and cannot be combined with --quick or --synced")
     fixed = cores.CELLS.get(options.cores, FIXED)
     cells = selected(fixed if options.seed is None else drawn(options.seed, options.cells or 10), options.only)
-    if options.synced and not (cells := [cell for cell in cells if cell.is_lone_write]):
-        raise ValueError("--synced needs a cell that writes to one broker")
+    if options.sync_delay and not options.synced:
+        raise ValueError("--sync-delay needs --synced")
+    if not (cells := [cell for cell in cells if options.brokers in (None, cell.brokers)]):
+        raise ValueError(f"no such cell has --brokers {options.brokers}")
+    if options.synced and not (cells := [cell for cell in cells if cell.writes and cell.replicas == cell.brokers]):
+        raise ValueError("--synced needs a cell that writes to all brokers of its cluster")
     if options.cores and any(cell.brokers > 1 for cell in cells):
         raise ValueError("--cores measures one machine, and so no cell with TLS or three replicas")
     return cells
@@ -229,7 +236,7 @@ def main() -> None:
         if options.cores:
             variants = [CORES, *(each for each in variants if each is not PURE)]
         if options.synced:
-            variants = list(map(with_syncs, variants))
+            variants = [with_syncs(each, options.sync_delay) for each in variants]
     except ValueError as error:
         parser.error(str(error))
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that the brokers are stopped

@@ -7,9 +7,11 @@ import errno
 import os
 import shutil
 import subprocess
+import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from tests.support.polling import eventually
 from tests.support.prerequisites import require, unavailable
 
 
@@ -30,6 +32,45 @@ def small_file_system(path: Path, size: str, kind: str = "tmpfs", options: Seque
         yield path
     finally:
         subprocess.run(["umount", "-l", str(path)], check=True)
+
+
+class LoopDisk:
+    """A file system at `path`, on a sparse image, for a `with` block. `options` are for `mkfs`. Needs root."""
+
+    _SHUTDOWN, _WITHOUT_FLUSH = 0x8004587D, 2
+
+    def __init__(self, path: Path, image: Path, size: str, kind: str, options: Sequence[str] = ()) -> None:
+        self.path, self.image = path, image
+        path.mkdir()
+        subprocess.run(["truncate", "-s", size, image], check=True)
+        subprocess.run([require(f"mkfs.{kind}"), "-q", *options, image], check=True, capture_output=True)
+
+    def __enter__(self) -> LoopDisk:
+        command = [require("mount"), "-o", "loop", self.image, self.path]
+        if (mounted := subprocess.run(command, capture_output=True, text=True, check=False)).returncode:
+            unavailable(f"no loop device can be mounted here: {mounted.stderr.strip()}")
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        subprocess.run(["umount", "-l", self.path], check=True)
+        self.image.unlink()
+
+    def remount(self) -> None:
+        """Write out and drop the page cache. No process may be using the disk."""
+        eventually(lambda: not subprocess.run(["umount", self.path], check=False).returncode, "the unmount")
+        self.__enter__()
+
+    def lose_power(self) -> None:
+        """Shut the file system down without writing anything more, also of its own log, and mount it again."""
+        import fcntl
+
+        assert os.path.ismount(self.path), "or this would shut down the file system around it"
+        fd = os.open(self.path, os.O_RDONLY)
+        try:
+            fcntl.ioctl(fd, self._SHUTDOWN, self._WITHOUT_FLUSH.to_bytes(4, sys.byteorder))
+        finally:
+            os.close(fd)
+        self.remount()
 
 
 def as_ordinary_user() -> list[str]:
@@ -65,6 +106,12 @@ def _preload(name: str, path: Path, environment: dict[str, str]) -> None:
     library, source = path.with_suffix(".so"), Path(__file__).with_name("native") / f"{name}.c"
     subprocess.run([require("cc", "gcc"), "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True, timeout=120)
     environment |= {"LD_PRELOAD": f"{environment.get('LD_PRELOAD', '')} {library}".strip(), name.upper(): str(path)}
+
+
+def slow_syncs(path: Path, delay_ms: float, environment: dict[str, str]) -> None:
+    """Make each sync of a broker's next start take so much longer. `path` is a new file."""
+    _preload("slow_syncs", path, environment)
+    path.write_text(str(round(delay_ms * 1000)))
 
 
 class BadSectors:

@@ -56,7 +56,7 @@ def _parser() -> argparse.ArgumentParser:
     add = parser.add_argument
     sides = (
         "comma-separated: kafka, kafka-4 (4.4.0, only for transactions), odradek, a commit, "
-        "or this tree with two-disks, memory-pool, no-holds or depth-N"
+        "or this tree with synced (its default syncs), two-disks, memory-pool, no-holds or depth-N"
     )
     add("--sides", default="kafka,odradek", help=sides)
     add("--parts", type=_some_of(_PARTS), default=_PARTS[:-1], help="comma-separated (all but duplicates)")

@@ -12,7 +12,7 @@ from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
 from benchmarks.latency.ordinary.relay import Relay
-from benchmarks.matrix.clusters import KAFKA, ODRADEK, SETTINGS, Target, Variant
+from benchmarks.matrix.clusters import KAFKA, ODRADEK, SETTINGS, Target, Variant, with_syncs
 from benchmarks.method.clusters import comparable_cluster, comparable_kraft
 from benchmarks.method.raw_topic import Brokers
 from benchmarks.method.rounds import log
@@ -40,6 +40,7 @@ _SETTINGS = {
     f"listener.name.sasl_ssl.{MECHANISM.lower()}.sasl.jaas.config": jaas(MECHANISM),
 }
 _TWO_DISKS = Variant("two-disks")
+_SYNCED = with_syncs(Variant("synced"))
 _MEMORY_POOL = Variant("memory-pool", settings={"queued.max.request.bytes": str(1 << 30)})
 _NO_HOLDS = Variant("no-holds", settings={"odradek.request.hold.max.ms": "0"})
 KAFKA_4 = Variant("kafka-4", "kafka", settings={"add.partitions.to.txn.retry.backoff.ms": "5"})
@@ -48,14 +49,14 @@ KAFKA_4 = Variant("kafka-4", "kafka", settings={"add.partitions.to.txn.retry.bac
 
 def variant_named(name: str, directory: Path) -> Variant:
     """A commit is extracted below `directory`, and its loops are compiled. Raises ValueError."""
-    if known := {each.name: each for each in (KAFKA, ODRADEK, _TWO_DISKS, _MEMORY_POOL, _NO_HOLDS)}.get(name):
+    if known := {each.name: each for each in (KAFKA, ODRADEK, _SYNCED, _TWO_DISKS, _MEMORY_POOL, _NO_HOLDS)}.get(name):
         return known
     if depth := re.fullmatch(r"depth-(\d+)", name):
         return Variant(name, settings={"odradek.max.in.flight.writes.per.connection": depth[1]})
     lookup = ["git", "rev-parse", "--verify", f"{name}^{{commit}}"]
     if subprocess.run(lookup, cwd=ROOT, capture_output=True, check=False).returncode:
         raise ValueError(
-            f"the side {name!r} is not kafka, odradek, two-disks, memory-pool, no-holds, depth-N or a commit"
+            f"the side {name!r} is not kafka, odradek, synced, two-disks, memory-pool, no-holds, depth-N or a commit"
         )
     tree = source_of(name, Path(tempfile.mkdtemp(dir=directory)))
     builds = [[sys.executable, "hatch_build.py"]] if (tree / "odradek/platform/compiled.py").exists() else []

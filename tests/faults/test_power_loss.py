@@ -1,0 +1,160 @@
+"""Broker processes on a loop device that loses its power, or whose syncs fail, keep what they have acknowledged."""
+
+import os
+from contextlib import ExitStack
+
+import pytest
+
+from odradek.network.protocol.errors import ErrorCode
+from tests.support import wire
+from tests.support.cluster import SYNCS, running_cluster
+from tests.support.disks import LoopDisk, fill, small_file_system
+from tests.support.polling import eventually
+from tests.support.releases import CATALOGS_RELEASE, run_from, source_of
+from tests.support.replication import IdempotentLoad, read_back, wait_in_sync
+
+VALUES = [b"%d" % number for number in range(100)]
+SETTINGS = {**SYNCS, "zookeeper.session.timeout.ms": "4000"}
+
+
+@pytest.fixture
+def stack():
+    with ExitStack() as stack:
+        yield stack
+
+
+@pytest.fixture
+def mount(tmp_path, stack):
+    def mount(name="disk", kind="ext4", size="400M", parent=tmp_path, options=()):
+        return stack.enter_context(LoopDisk(tmp_path / name, parent / f"{name}.image", size, kind, options))
+
+    return mount
+
+
+@pytest.fixture
+def start(chroot, tmp_path, stack):
+    """Starts a broker on each of the disks."""
+
+    def start(*disks):
+        own = {number: {"log.dirs": str(disk.path / str(number))} for number, disk in enumerate(disks)}
+        return stack.enter_context(running_cluster(["odradek"] * len(disks), tmp_path, chroot, SETTINGS, own))
+
+    return start
+
+
+def write(broker, topic, values=VALUES):
+    for value in values:
+        assert wire.produce(broker, topic, wire.batch([value])).error_code == ErrorCode.NONE
+
+
+def restart(cluster, topic, *brokers):
+    for broker in brokers:
+        broker.start()
+    cluster.wait_ready()
+    wait_in_sync(cluster, topic)
+
+
+def test_a_leader_loses_its_power_while_its_follower_restarts(mount, start):
+    disk = mount()
+    cluster = start(disk, mount("other"))
+    leader, follower = cluster.brokers
+    topic = cluster.create_topic(assignment=[[0, 1]])
+    assert follower.stop() == 0
+    write(leader, topic)
+    leader.kill()
+    disk.lose_power()
+    restart(cluster, topic, follower, leader)
+    assert read_back(cluster, topic, 1) == {0: VALUES}
+
+
+@pytest.mark.parametrize("kind", ["ext4", "xfs"])
+def test_three_brokers_on_one_host_lose_their_power_under_load(mount, start, kind):
+    disk = mount(kind=kind)
+    cluster = start(disk, disk, disk)
+    topic = cluster.create_topic(partitions=4, replication_factor=3, configs={"segment.bytes": "20000"})
+    load = IdempotentLoad(cluster.bootstrap, topic, 4)
+    for _ in range(3):
+        load.wait_progress(150)
+        cluster.kill()
+        disk.lose_power()
+        restart(cluster, topic, *cluster.brokers)
+    load.finish()
+    load.check(read_back(cluster, topic, 4))
+    assert not list(disk.path.glob("*/journal-*"))
+
+
+def test_a_retry_that_is_acknowledged_after_a_failed_sync_survives_a_remount(mount, start, stack, tmp_path):
+    """The volume is thin: its image gets blocks from a pool, which runs out."""
+    pool = stack.enter_context(small_file_system(tmp_path / "pool", "120m"))
+    options = ["-b", "4096", "-O", "^has_journal", "-e", "continue", "-E", "lazy_itable_init=0"]
+    disk = mount(parent=pool, options=options)
+    with disk.image.open("rb+") as image:  # the file system's own blocks are there
+        os.posix_fallocate(image.fileno(), 0, 32 << 20)
+    cluster = start(disk)
+    (broker,), topic = cluster.brokers, cluster.create_topic()
+    values = [*VALUES[:2], bytes(range(256)) * 3_000]
+    batches = [wire.batch([each], producer_id=7, producer_epoch=0, base_sequence=n) for n, each in enumerate(values)]
+    assert [wire.produce(broker, topic, each).error_code for each in batches[:2]] == [ErrorCode.NONE] * 2
+    ballast = fill(pool)
+    with pytest.raises((OSError, AssertionError)):
+        assert wire.produce(broker, topic, batches[2]).error_code == ErrorCode.NONE
+    eventually(lambda: not broker.process.is_running, "the exit of the broker")
+    ballast.unlink()
+    restart(cluster, topic, broker)
+    assert read_back(cluster, topic, 1) == {0: values}, "the page cache has the batch"
+    answer = wire.produce(broker, topic, batches[2])
+    assert (answer.error_code, answer.base_offset) == (ErrorCode.NONE, 2)
+    broker.kill()
+    disk.remount()
+    restart(cluster, topic, broker)
+    assert read_back(cluster, topic, 1) == {0: values}
+
+
+@pytest.fixture
+def lone(mount, start, tmp_path):
+    """A cluster of one broker, its disk, a topic with the `VALUES`, and the source of the previous release."""
+    disk = mount()
+    cluster = start(disk)
+    topic = cluster.create_topic()
+    write(cluster.brokers[0], topic)
+    return cluster, disk, topic, source_of(CATALOGS_RELEASE, tmp_path / "previous")
+
+
+def run_previous(cluster, topic, previous, values):
+    """The previous release starts, finds some values, adds others, and is killed. Returns what it has found."""
+    (broker,) = cluster.brokers
+    tree, environment = broker.tree, dict(broker.environment)
+    run_from(broker, previous)
+    restart(cluster, topic, broker)
+    found = read_back(cluster, topic, 1)[0]
+    write(broker, topic, values)
+    broker.kill()
+    broker.tree, broker.environment = tree, environment
+    return found
+
+
+def test_after_a_start_and_a_stop_the_previous_release_has_all_and_hands_it_back(lone):
+    cluster, disk, topic, previous = lone
+    (broker,) = cluster.brokers
+    broker.kill()
+    disk.lose_power()
+    restart(cluster, topic, broker)
+    assert broker.stop() == 0
+    disk.lose_power()
+    assert run_previous(cluster, topic, previous, [b"previous"]) == VALUES
+    disk.lose_power()
+    restart(cluster, topic, broker)
+    assert read_back(cluster, topic, 1) == {0: [*VALUES, b"previous"]}
+    assert not list(disk.path.glob("*/journal-*"))
+
+
+def test_a_journal_that_the_previous_release_has_passed_over_is_kept_and_not_applied(lone):
+    cluster, disk, topic, previous = lone
+    (broker,) = cluster.brokers
+    broker.kill()
+    disk.lose_power()
+    found = run_previous(cluster, topic, previous, [b"previous"])
+    assert len(found) < len(VALUES)
+    restart(cluster, topic, broker)
+    assert read_back(cluster, topic, 1) == {0: [*found, b"previous"]}
+    assert "is kept as journal-0.salvaged" in broker.log_tail(200)
