@@ -18,7 +18,13 @@ UNLIMITED = "-1"
 LIMITS = (RETENTION_MS, RETENTION_BYTES, SIZE_LIMIT, TOMBSTONE_MS, "min.compaction.lag.ms")
 """The higher one of these is, the more a topic holds."""
 _OF_THE_CONTENT = {POLICY, TIMESTAMP_TYPE, *LIMITS}
-_OF_THE_CLUSTER = ("leader.replication.throttled.", "follower.replication.throttled.", "remote.", "local.retention.")
+_OF_THE_CLUSTER = (
+    "leader.replication.throttled.",
+    "follower.replication.throttled.",
+    "remote.log.copy.disable",
+    "remote.log.delete.on.disable",
+)
+_OF_TIERING = ("remote.", "local.retention.")
 _OF_THE_TOPIC = 1  # the source of a config
 _TIMEOUT_MS = 60_000
 
@@ -90,15 +96,27 @@ def default_settings(client: ClusterClient, topic: str) -> dict[str, str]:
     return TopicSettings.of(result.configs or ()).inherited
 
 
+def portable(settings: Mapping[str, str], *, is_tiered: bool = False) -> dict[str, str]:
+    """Return the settings without those of the old cluster. Only a copy that `is_tiered` gets those of tiering."""
+    dropped = _OF_THE_CLUSTER if is_tiered else (*_OF_THE_CLUSTER, *_OF_TIERING)
+    return {name: value for name, value in settings.items() if not name.startswith(dropped)}
+
+
+def expiring(settings: Mapping[str, str], extent: Extent, now_ms: int) -> list[str]:
+    """Return the names of the retentions that would delete some of the copied records at once."""
+    needed = {RETENTION_MS: now_ms - extent.oldest_ms, RETENTION_BYTES: extent.partition_bytes}
+    deleting = () if settings.get(POLICY) == "compact" else needed
+    return [name for name in deleting if 0 <= int(settings.get(name, UNLIMITED)) <= needed[name]]
+
+
 def left_out(settings: Mapping[str, str], extent: Extent | None, replicas: int, now_ms: int) -> dict[str, str]:
     """Return the settings that a copy must not get, each with the reason. Without an extent, any retention is safe."""
-    reasons = {name: "it belongs to the old cluster" for name in settings if name.startswith(_OF_THE_CLUSTER)}
+    kept = portable(settings)
+    reasons = {name: "it belongs to the old cluster" for name in settings if name not in kept}
     if int(settings.get("min.insync.replicas", 1)) > replicas:
         reasons["min.insync.replicas"] = f"the topic's replication factor is {replicas}"
-    if extent is not None and settings.get(POLICY) != "compact":
-        for name, needed in ((RETENTION_MS, now_ms - extent.oldest_ms), (RETENTION_BYTES, extent.partition_bytes)):
-            if 0 <= int(settings.get(name, UNLIMITED)) <= needed:
-                reasons[name] = "it would delete restored records"
+    if extent is not None:
+        reasons |= dict.fromkeys(expiring(settings, extent, now_ms), "it would delete restored records")
     return reasons
 
 

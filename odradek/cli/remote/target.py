@@ -11,7 +11,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from odradek.cli.admin.topics import DYNAMIC_TOPIC_CONFIG
 from odradek.cli.remote.copying import is_copy
 from odradek.cli.remote.sources import Source
 from odradek.cli.terminal.output import warn
@@ -21,6 +20,7 @@ from odradek.client.errors import CommandError
 from odradek.client.groups.offsets import list_offsets
 from odradek.client.offsets import EARLIEST, LATEST
 from odradek.client.refusals import check_code
+from odradek.copying.settings import SIZE_LIMIT, Extent, TopicSettings, expiring, portable
 from odradek.log.remote.manifest_format import load
 from odradek.log.remote.store.interface import Store, StoreError
 from odradek.log.remote.store.layout import Place
@@ -33,13 +33,7 @@ from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsR
 from odradek.timer.clock import pause
 
 TIERED = "remote.storage.enable"
-_BATCH_LIMIT, _NO_BATCHES = "max.message.bytes", "0"
-_NOT_RESTORED = (
-    "remote.log.copy.disable",
-    "remote.log.delete.on.disable",
-    "leader.replication.throttled.replicas",
-    "follower.replication.throttled.replicas",
-)
+_NO_BATCHES = "0"
 _POLL_MS = 200
 
 
@@ -76,18 +70,17 @@ class Target:
         return any(each.name == TIERED and each.value == "true" for each in self._configs())
 
     def is_open(self) -> bool:
-        return all(each.value != _NO_BATCHES for each in self._configs() if each.name == _BATCH_LIMIT)
+        return all(each.value != _NO_BATCHES for each in self._configs() if each.name == SIZE_LIMIT)
 
     def plan(
         self, source: Source, given: Mapping[str, str], replication_factor: int, exists: bool
     ) -> tuple[dict[str, str], dict[str, str]]:
         """The configs to set in the end, which the cluster has validated, and all that are then set anywhere."""
         present = self._configs() if exists else []
-        own = {each.name: each.value for each in present if each.config_source == DYNAMIC_TOPIC_CONFIG}
-        if own.get(_BATCH_LIMIT) == _NO_BATCHES:
-            del own[_BATCH_LIMIT]
-        restored = {key: value for key, value in source.configs.items() if key not in _NOT_RESTORED}
-        configs = {**restored, **own, **given, TIERED: "true"}
+        own = TopicSettings.of(present).own
+        if own.get(SIZE_LIMIT) == _NO_BATCHES:
+            del own[SIZE_LIMIT]
+        configs = {**portable(source.configs, is_tiered=True), **own, **given, TIERED: "true"}
         if exists:
             check_code(*alter_configs(self.client, TOPIC_RESOURCE, self.name, configs.items(), validate_only=True))
         else:
@@ -104,11 +97,11 @@ class Target:
         return configs, {**chosen, **configs}
 
     def create(self, partitions: int, replication_factor: int) -> None:
-        create_topic(self.client, self.name, partitions, replication_factor, [(_BATCH_LIMIT, _NO_BATCHES)])
+        create_topic(self.client, self.name, partitions, replication_factor, [(SIZE_LIMIT, _NO_BATCHES)])
         self._wait(lambda: self.topic_id() is not None, "the brokers do not know the new topic")
 
     def close_to_producers(self) -> None:
-        self._alter({_BATCH_LIMIT: _NO_BATCHES})
+        self._alter({SIZE_LIMIT: _NO_BATCHES})
 
     def check_empty(self, partitions: int) -> None:
         ends = self._ends(partitions)
@@ -143,12 +136,12 @@ class Target:
         if self.is_open() and self.is_tiered() and self._ends(len(expected)) == expected:
             self._alter(configs)  # an earlier run has finished, and producers may start at any moment
             return
-        self._alter({**configs, _BATCH_LIMIT: _NO_BATCHES})
+        self._alter({**configs, SIZE_LIMIT: _NO_BATCHES})
         self._wait(
             lambda: self._ends(len(expected)) == expected,
             f"the brokers have not adopted the copy; check that it is in their {SETTING} and that they can reach it",
         )
-        self._alter({_BATCH_LIMIT: configs.get(_BATCH_LIMIT)})
+        self._alter({SIZE_LIMIT: configs.get(SIZE_LIMIT)})
 
     def first_offsets(self, partitions: int) -> list[int]:
         return self._offsets(partitions, EARLIEST)
@@ -187,7 +180,7 @@ class Target:
 @contextmanager
 def while_closed(name: str) -> Iterator[None]:
     """Around the steps during which the topic refuses records: a failure says that it stays so."""
-    left = f"topic {name} is left with {_BATCH_LIMIT}={_NO_BATCHES} and rejects records until a restore finishes"
+    left = f"topic {name} is left with {SIZE_LIMIT}={_NO_BATCHES} and rejects records until a restore finishes"
     try:
         yield
     except CommandError as error:
@@ -209,12 +202,11 @@ def check_retention(source: Source, effective: Mapping[str, str], given: Mapping
         if not segments:
             continue
         oldest = segments[0]
-        expiring_below = {
-            "retention.ms": now_ms - oldest.max_timestamp if oldest.max_timestamp >= 0 else 0,
-            "retention.bytes": each.manifest.size - oldest.size + 1,
-        }
-        for key, bound in expiring_below.items():
-            if key not in given and 0 <= int(effective.get(key, -1)) < bound:
+        oldest_ms = oldest.max_timestamp if oldest.max_timestamp >= 0 else now_ms
+        # A segment goes only once it is older than the retention, and the others alone reach the size.
+        extent = Extent(oldest_ms + 1, oldest.size, each.manifest.size - oldest.size)
+        for key in expiring(effective, extent, now_ms):
+            if key not in given:
                 raise CommandError(
                     f"with {key}={effective[key]}, the oldest records of {each.place} would expire at once; "
                     f"add --config {key}=-1 to keep all records, or another value to accept the expiry"
