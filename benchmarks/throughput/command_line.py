@@ -13,19 +13,15 @@ from __future__ import annotations
 
 import contextlib
 import json
-import os
-import re
-import subprocess
-import sys
 import tempfile
-import time
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from benchmarks.method.commands import odradek, timed
 from benchmarks.method.rounds import Found, Workloads, limits_of, parser_of, report, run_rounds
-from benchmarks.method.targets import CLOCK, ROOT, OdradekTarget, start_zookeeper
+from benchmarks.method.targets import CLOCK, OdradekTarget, start_zookeeper
 from odradek.client.groups.offsets import end_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -39,10 +35,6 @@ _KCAT_CONSUMER = (f"queued.min.messages={2 * LINES}", "queued.max.messages.kbyte
 
 def kcat(settings: Sequence[str], *arguments: str) -> list[str]:
     return ["kcat", *(word for each in settings for word in ("-X", each)), *arguments]
-
-
-def odradek(*arguments: str) -> list[str]:
-    return [sys.executable, "-m", "odradek", *arguments]
 
 
 class Kind(NamedTuple):
@@ -123,20 +115,9 @@ class Bench:
         return found
 
     def _run(self, command: list[str]) -> Found:
-        peak_kb, words = 0, [*command, "-b", self._broker.address]
-        environment = {**os.environ, **self._broker.environment()}  # with cached bytecode, as an installation has it
-        with self._output.open("wb") as out, tempfile.TemporaryFile() as errors:
-            began = time.perf_counter()
-            with subprocess.Popen(words, cwd=ROOT, env=environment, stdout=out, stderr=errors) as child:
-                while child.poll() is None:
-                    if peak := re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{child.pid}/status").read_text()):
-                        peak_kb = int(peak[1])
-                    time.sleep(0.005)
-            seconds = time.perf_counter() - began
-            if child.returncode:
-                errors.seek(0)
-                raise RuntimeError(errors.read().decode(errors="replace"))
-        return {"lines/s": self._lines / seconds, "MB of memory": peak_kb / 1024}
+        with self._output.open("wb") as out:
+            seconds, peak_mb = timed([*command, "-b", self._broker.address], self._broker.environment(), out)
+        return {"lines/s": self._lines / seconds, "MB of memory": peak_mb}
 
 
 def _workloads(benches: Sequence[Bench], tool: str, number: int) -> Workloads:

@@ -52,6 +52,7 @@ _JOBS = {
         "bench": ("odradek.cli.records.bench", "Measure produce and consume throughput and latency."),
     },
     "Inspect and repair storage": {
+        "backup": ("odradek.cli.backup", "Back up a cluster, and restore it with the same offsets."),
         "log-dirs": ("odradek.cli.replicas.log_dirs", "Show log directories, their replicas and their disks."),
         "log": ("odradek.cli.log", "Dump and verify log files, and deal with damage."),
         "remote": ("odradek.cli.remote.command", "Verify and repair the store of tiered topics, and restore from it."),

@@ -18,6 +18,7 @@ ONE_ROUND = "--quick --warm-up 0 --spare 0"
 SHORT_FORMS = {
     "benchmarks.interference.aged": ["--scale 0.01"],
     "benchmarks.latency.catch_up": ["--megabytes 4 --rounds 1"],
+    "benchmarks.throughput.backup": [f"{ONE_ROUND} --partitions 10"],
     "benchmarks.throughput.command_line": [ONE_ROUND],
     "benchmarks.failures.crash": ["--targets odradek --roles leader"],
     "benchmarks.footprint.fresh_clusters": ["--quick --group"],

@@ -17,7 +17,7 @@ RUN = {
     "docs/monitoring/client-telemetry.md": REFERENCE,
     "docs/kafka/kafka-4.md": "tests/cluster/test_features.py::test_the_commands_of_the_manual",
     "docs/monitoring/logging.md": REFERENCE,
-    "docs/operations/backup-and-restore.md": GUIDE + "backup_and_restore",  # and tests/spark/test_recovery.py
+    "docs/operations/backup-and-restore.md": GUIDE + "backup_and_restore",  # and tests/cluster/test_backup.py
     "docs/operations/full-disk.md": GUIDE + "full_disk",
     "docs/operations/growing-and-shrinking.md": GUIDE + "growing_and_shrinking",
     "docs/operations/installation.md": GUIDE + "installation",

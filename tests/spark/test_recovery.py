@@ -1,4 +1,4 @@
-"""A whole cluster is lost, and recovered with the commands of the manual's page."""
+"""A whole cluster is lost, and recovered with Spark's archive and restore jobs."""
 
 import os
 import subprocess
@@ -13,10 +13,10 @@ from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerialize
 from confluent_kafka.serialization import MessageField, SerializationContext
 
 import odradek
-from tests.operations.pages import blocks_in, fenced, page_text
 from tests.support.cluster import python_environment
 
-PAGE = "backup-and-restore.md"
+ARCHIVE = "odradek spark archive --topics '[^_].*' --pattern /backup/shop"
+RESTORE = "odradek spark restore /backup/shop --bootstrap-server $BROKERS --schema-registry $REGISTRY"
 ORDER = '{"type": "record", "name": "Order", "fields": [{"name": "number", "type": "long"}]}'
 REFUND = '{"type": "record", "name": "Refund", "fields": [{"name": "cents", "type": "long"}]}'
 VALUE = SerializationContext("orders", MessageField.VALUE)
@@ -24,7 +24,7 @@ LARGE = 2_000_000
 
 
 def run(line, tmp_path, **variables):
-    line = line.replace("/backup/", f"{tmp_path}/").replace("/opt/odradek-spark", str(Path(sys.executable).parents[1]))
+    line = f"{Path(sys.executable).parent}/{line}".replace("/backup/", f"{tmp_path}/")
     environment = {**os.environ, **python_environment(), **variables}
     done = subprocess.run(["bash", "-c", line], env=environment, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr[-4000:]
@@ -65,7 +65,7 @@ def write_prices(cluster):
 
 
 @pytest.mark.timeout(900)
-def test_a_lost_cluster_is_recovered_from_the_page(tmp_path):
+def test_a_lost_cluster_is_recovered_from_an_archive(tmp_path):
     with odradek.Cluster(schema_registry=True) as old:
         old.create_topic("orders", partitions=2)
         old.create_topic("prices", config={"cleanup.policy": "compact", "max.message.bytes": 3_000_000})
@@ -74,13 +74,11 @@ def test_a_lost_cluster_is_recovered_from_the_page(tmp_path):
         consumer = billing(old)
         assert order_numbers(consumer, old, 10) == list(range(10))
         consumer.commit(asynchronous=False)
-        *_, backup = blocks_in(page_text(PAGE, "Backing up"))
         servers = {"ODRADEK_BOOTSTRAP_SERVERS": old.bootstrap_servers}
-        assert "lacks" not in run(*backup.lines, tmp_path, **servers, ODRADEK_SCHEMA_REGISTRY=old.schema_registry.url)
+        assert "lacks" not in run(ARCHIVE, tmp_path, **servers, ODRADEK_SCHEMA_REGISTRY=old.schema_registry.url)
         consumer.close()
     with odradek.Cluster(schema_registry=True) as new:
-        recovery = fenced(page_text(PAGE, "Recovering"), "sh")
-        run(recovery, tmp_path, BROKERS=new.bootstrap_servers, REGISTRY=new.schema_registry.url)
+        run(RESTORE, tmp_path, BROKERS=new.bootstrap_servers, REGISTRY=new.schema_registry.url)
         registry = SchemaRegistryClient({"url": new.schema_registry.url})
         assert registry.register_schema("refunds-value", Schema(REFUND, "AVRO")) == 3
         assert new.committed("billing", "orders") == {0: 10}

@@ -152,7 +152,7 @@ def refusal_text(partition: TopicPartition, failure: Failure) -> str:
 
 def _request_for(pieces: Iterable[Piece], timeout_ms: int) -> ProduceRequest:
     topics: dict[str, list[PartitionProduceData]] = {}
-    for (topic, number), first, _, data in pieces:
+    for (topic, number), first, _, data, _ in pieces:
         topics.setdefault(topic, []).append(PartitionProduceData(index=number, records=FILL_PREFIX.pack(first) + data))
     listed = [TopicProduceData(name=name, partition_data=data) for name, data in topics.items()]
     return ProduceRequest(acks=FILL_ACKS, timeout_ms=timeout_ms, topic_data=listed)

@@ -248,6 +248,8 @@ class Copier:
 
     def _advance(self, found: Committed) -> Piece | None:
         partition, cursor = found.partition, self._cursors[found.partition]
+        if partition.topic in self._dropped:
+            return None
         if found.is_cleaned and self._may_miss_tombstones(partition):
             for each, other, _, _ in self._partitions([partition.topic]):
                 if other.position < other.missed_below:  # all at once, or each would cost a pass
@@ -259,14 +261,14 @@ class Copier:
             return None
         if found.base_offset > cursor.end and not cursor.ends_with_gap:
             found.data[:0] = gap_batch(cursor.end, found.base_offset)
-        piece = Piece(partition, cursor.end, found.last.end, found.data)
+        piece = Piece(partition, cursor.end, found.last.end, found.data, found.last)
         cursor.end, cursor.last = piece.end, found.last
         return piece
 
     def _may_miss_tombstones(self, partition: TopicPartition) -> bool:
-        cursor, lifetime_ms = self._cursors[partition], self.topics[partition.topic].tombstone_ms
-        is_late = lifetime_ms is not None and self._clock.wall_ms() - cursor.complete_ms >= lifetime_ms
-        return is_late and cursor.position < cursor.missed_below
+        cursor, topic = self._cursors[partition], self.topics[partition.topic]
+        is_late = topic.tombstone_ms is not None and self._clock.wall_ms() - cursor.complete_ms >= topic.tombstone_ms
+        return cursor.position < cursor.missed_below and (is_late or cursor.complete_ms < topic.retaken_ms)
 
     def _close_gaps(self) -> None:
         pieces = []

@@ -26,6 +26,8 @@ class SourceTopic(NamedTuple):
     is_compacted: bool = False
     tombstone_ms: int | None = None
     """How long tombstones stay, or None if the source cleans none."""
+    retaken_ms: int = 0
+    """For a source that is a copy itself: when it was last taken afresh, without the tombstones cleaned until then."""
 
 
 class Piece(NamedTuple):
@@ -40,6 +42,8 @@ class Piece(NamedTuple):
     """The target's end before this piece."""
     end: int
     data: bytearray
+    last: BatchMark | None = None
+    """The last batch, unless that is empty."""
 
 
 class BatchMark(NamedTuple):

@@ -1,0 +1,242 @@
+"""The catalog of a backup, which lists its complete runs. Only a conditional write changes it.
+
+A writer takes the next number in it, and names every object that it writes after that number. Once another writer has
+taken a number, the first can change the catalog no more. So no object is overwritten, whatever the clocks say.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import threading
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import asdict, dataclass, field, replace
+from itertools import islice
+
+from odradek.client.errors import CommandError
+from odradek.copying.backup.runs import RECORDS, SavedRun
+from odradek.log.records.batch import Buffer
+from odradek.log.records.checksum import crc32c
+from odradek.log.remote.store.interface import Conflict, Damaged, NotFound, Store, StoreError
+from odradek.timer.chance import Chance
+from odradek.timer.clock import Clock, pause
+from odradek.timer.worker import Worker
+
+FORMAT = 1
+CATALOG = "backup.json"
+_BEAT_MS = 1_500
+"""How often a writer shows that it is alive."""
+_SILENCE_MS = 4 * _BEAT_MS
+_RUNS, _UNFINISHED = "runs/", "unfinished/"
+_NUMBERED = re.compile(rf"(?:{RECORDS}|{_RUNS}|{_UNFINISHED})(\d{{6,}})[-.].*(?:log|json)")
+_DELETED_AT_ONCE = 1_000
+
+
+@dataclass(frozen=True)
+class RunEntry:
+    """A complete run. `checksum` is that of its description."""
+
+    number: int
+    created_ms: int
+    cluster_id: str
+    topics: int
+    size: int
+    added: int
+    checksum: int = 0
+    failures: dict[str, str] = field(default_factory=dict)
+    """The topics that the run lacks, with the reasons."""
+    lacks: list[str] = field(default_factory=list)
+    """What else could not be read."""
+
+    @property
+    def is_whole(self) -> bool:
+        return not self.failures and not self.lacks
+
+
+@dataclass(frozen=True)
+class Catalog:
+    runs: tuple[RunEntry, ...] = ()
+    number: int = 0
+    """The highest that a writer has taken."""
+    beat: str = ""
+    """Random, and new with each sign of life of the writer. Empty if there is none."""
+    unfinished: tuple[int, int] | None = None
+    """The number and the checksum of the progress that the next run goes on from, unless that is the last run."""
+
+    def to_bytes(self) -> bytes:
+        return json.dumps({"format": FORMAT, **asdict(self)}, indent=1).encode()
+
+    def entry(self, number: int | None) -> RunEntry:
+        """The run with this number, or else the last. Raises CommandError."""
+        if not self.runs:
+            raise CommandError("the backup has no complete run; run `odradek backup create` again to finish one")
+        for each in reversed(self.runs):
+            if number in (None, each.number):
+                return each
+        raise CommandError(f"the backup has no run {number}; `odradek backup list` shows its runs")
+
+
+def outdated_runs(runs: Collection[RunEntry], cluster_id: str, keep: int) -> list[int]:
+    """The numbers of a cluster's runs before the last `keep` whole ones.
+
+    The runs of other clusters stay, so that an empty replacement cannot push out the runs of the cluster that was lost.
+    """
+    own = [each for each in runs if each.cluster_id == cluster_id]
+    whole = sorted(each.number for each in own if each.is_whole)
+    return [each.number for each in own if each.number < whole[-keep]] if len(whole) >= keep else []
+
+
+def read_catalog(store: Store) -> tuple[Catalog, str]:
+    """The catalog and its version. Raises `NotFound`, and `Damaged` also for a later format."""
+    data, version = store.get(CATALOG)
+    try:
+        fields = json.loads(data)
+        if (number := fields.pop("format")) != FORMAT:
+            raise Damaged(
+                f"the backup in {store} has format {number}, and this release reads {FORMAT}; upgrade Odradek"
+            )
+        runs = tuple(RunEntry(**each) for each in fields.pop("runs"))
+        unfinished = fields.pop("unfinished")
+        return Catalog(runs, unfinished=unfinished and tuple(unfinished), **fields), version
+    except (ValueError, LookupError, TypeError, AttributeError) as error:
+        raise Damaged(f"{CATALOG} in {store} is damaged, or is not the catalog of a backup: {error!r}") from None
+
+
+def read_run(store: Store, entry: RunEntry) -> SavedRun:
+    """Raises `StoreError`."""
+    return _read(store, _run_key(entry.number), entry.checksum)
+
+
+def check_object(store: Store, key: str, data: Buffer, checksum: int) -> None:
+    """Raise `Damaged` unless the content of an object has this CRC-32C."""
+    if crc32c(data) != checksum:
+        raise Damaged(f"{key} in {store} is damaged: its checksum is wrong")
+
+
+def _read(store: Store, key: str, checksum: int) -> SavedRun:
+    check_object(store, key, data := store.get(key).data, checksum)
+    return SavedRun.from_bytes(data)
+
+
+def _run_key(number: int) -> str:
+    return f"{_RUNS}{number:06d}.json"
+
+
+def _unfinished_key(number: int, checksum: int) -> str:
+    return f"{_UNFINISHED}{number:06d}-{checksum:08x}.json"
+
+
+class CatalogWriter:
+    """The one run that may change a backup. `beat` may come from another thread.
+
+    The methods raise `StoreError`, and CommandError if another run is at work.
+    """
+
+    def __init__(self, store: Store, clock: Clock, chance: Chance) -> None:
+        """Take the next number. After a writer that was killed, this waits a few seconds for its signs of life."""
+        self._store = store
+        self._chance = chance
+        self._lock = threading.Lock()
+        self._version: str | None = None
+        self._unsure: list[Catalog] = []
+        """Writes that have failed, and yet may have happened."""
+        try:
+            self.catalog, self._version = read_catalog(store)
+        except NotFound:
+            if any(store.keys(_RUNS)):
+                raise Damaged(
+                    f"{store} has runs of a backup, but has lost {CATALOG}; back up to another place"
+                ) from None
+            self.catalog = Catalog()
+        if self.catalog.beat:
+            pause(clock, _SILENCE_MS)
+        self.number = self.catalog.number + 1
+        self._change(replace(self.catalog, number=self.number))
+
+    def beat(self) -> int:
+        """Show that the run is alive, and return when to do so again. A failure shows at the next change."""
+        with suppress(StoreError, CommandError), self._lock:
+            if self.catalog.beat:
+                self._write(replace(self.catalog, beat=self._new_beat()))
+        return _BEAT_MS
+
+    def release(self) -> None:
+        with self._lock:
+            self._write(replace(self.catalog, beat=""))
+
+    def latest(self) -> SavedRun:
+        """What this run goes on from."""
+        if (unfinished := self.catalog.unfinished) is not None:
+            return _read(self._store, _unfinished_key(*unfinished), unfinished[1])
+        return read_run(self._store, self.catalog.runs[-1]) if self.catalog.runs else SavedRun()
+
+    def save_progress(self, run: SavedRun) -> None:
+        """Let a later run go on from these files."""
+        data = run.to_bytes()
+        unfinished = self.number, crc32c(data)
+        if unfinished != self.catalog.unfinished:
+            self._store.put(_unfinished_key(*unfinished), data)
+            self._change(replace(self.catalog, unfinished=unfinished))
+
+    def commit(self, run: SavedRun, entry: RunEntry) -> None:
+        """Make the run visible. The progress stays only if topics have failed, which go on from it."""
+        self._store.put(_run_key(self.number), data := run.to_bytes())
+        runs = (*self.catalog.runs, replace(entry, checksum=crc32c(data)))
+        self._change(replace(self.catalog, runs=runs, unfinished=self.catalog.unfinished if entry.failures else None))
+
+    def delete_runs(self, numbers: Collection[int]) -> None:
+        """Delete these runs, and all objects that no other needs. Call it only after a `commit` without failures.
+
+        A later writer needs only what the catalog has listed since, and objects with its own number.
+        """
+        self._change(
+            replace(self.catalog, runs=tuple(each for each in self.catalog.runs if each.number not in numbers))
+        )
+        needed: set[str] = set()
+        for entry in self.catalog.runs:
+            needed.add(_run_key(entry.number))
+            needed.update(file.key(partition) for partition, file in read_run(self._store, entry).files())
+        unneeded = (
+            key
+            for prefix in (_RUNS, _UNFINISHED, RECORDS)
+            for key in self._store.keys(prefix)
+            if key not in needed and (match := _NUMBERED.fullmatch(key)) and int(match[1]) <= self.number
+        )
+        while keys := list(islice(unneeded, _DELETED_AT_ONCE)):
+            self._store.delete(keys)
+
+    def _new_beat(self) -> str:
+        return self._chance.randbytes(8).hex()
+
+    def _change(self, catalog: Catalog) -> None:
+        before = self.catalog.unfinished
+        with self._lock:
+            self._write(replace(catalog, beat=self._new_beat()))
+        if before is not None and before != catalog.unfinished:
+            self._store.delete([_unfinished_key(*before)])
+
+    def _write(self, catalog: Catalog) -> None:
+        self._unsure.append(catalog)
+        try:
+            self._version = self._store.replace(CATALOG, catalog.to_bytes(), self._version)
+        except Conflict:
+            found, version = read_catalog(self._store)
+            if found not in self._unsure:
+                raise CommandError(f"another run is writing to {self._store}; wait until it has ended") from None
+            self._version = version if found == catalog else self._store.replace(CATALOG, catalog.to_bytes(), version)
+        self.catalog, self._unsure = catalog, []
+
+
+@contextmanager
+def writing(store: Store, clock: Clock, chance: Chance) -> Iterator[CatalogWriter]:
+    """A writer that shows its signs of life until the block ends."""
+    writer = CatalogWriter(store, clock, chance)
+    beats = Worker("backup-beats", writer.beat, clock)
+    beats.start()
+    try:
+        yield writer
+    finally:
+        beats.stop()
+        with suppress(StoreError, CommandError):
+            writer.release()
