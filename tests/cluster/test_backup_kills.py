@@ -9,13 +9,14 @@ import pytest
 
 from odradek.copying.backup import catalog, files_target
 from odradek.copying.copier import cluster_source
+from odradek.copying.copier.rounds import Copier
 from odradek.copying.groups import Group, read_groups, set_positions
 from odradek.log.remote.store.folder import FolderStore
 from odradek.network.client.connection import Connection
 from tests import sized
 from tests.support import commands, wire
 from tests.support.backups import backup, content, transact
-from tests.support.copy_models import Killed
+from tests.support.copy_models import Killed, ModelTarget
 from tests.support.polling import eventually
 
 STEPS = [(Connection, "send_request"), (FolderStore, "put"), (FolderStore, "replace"), (FolderStore, "delete")]
@@ -149,3 +150,28 @@ def test_brokers_are_killed_at_drawn_steps(make_cluster, tmp_path, seed):
     disturbed("restore", tmp_path / "backup")
     assert shop.state() == expected
     shop.assert_open()
+
+
+@pytest.mark.parametrize("kind", ["odradek", "kafka"])
+def test_a_source_that_is_truncated_and_grows_again_between_two_rounds_fails(make_cluster, kind):
+    cluster = make_cluster([kind] * 2)
+    leader, follower = cluster.brokers
+    topic = cluster.create_topic(assignment=[[0, 1]], min_isr=1, configs={"unclean.leader.election.enable": "true"})
+
+    def write(broker, *values):
+        for value in values:
+            eventually(lambda value=value: not wire.produce(broker, topic, wire.batch([value])).error_code)
+
+    write(leader, b"both")
+    follower.stop()
+    write(leader, b"lost")
+    with cluster.client() as client:
+        copier = Copier(cluster_source.ClusterSource(client), target := ModelTarget(), client.clock, [topic])
+        copier.catch_up()
+        leader.stop()
+        follower.start()
+        follower.wait_listening()
+        write(follower, b"other", b"later")
+        copier.catch_up()
+    assert "was truncated at the source below offset 2" in copier.failures[topic]
+    assert [each.value for each in target.copies[topic, 0].records] == [b"both", b"lost"]
