@@ -97,6 +97,7 @@ SOURCES = {
     # Where processes begin: from here on it is handed in.
     "broker/server/broker_server.py": 1,
     "odradek/cli/records/consuming/epoch_members.py": 1,  # the member id
+    "odradek/cli/backup.py": 1,
     "odradek/registry/server.py": 1,
     "odradek/cli/records/sender.py": 1,  # the first partition for records without a key
     "odradek/cli/remote/command.py": 1,  # the names of restored segments
