@@ -47,6 +47,7 @@ class ControllerContext:
         self.topics_ineligible: set[str] = set()
         self.unvoided: set[TopicPartition] = set()  # states from a backup that could not be written yet
         self.absent_since: dict[int, int] = {}  # the zxid since which a broker has been told nothing, if that is noted
+        self.young: dict[str, int] = {}  # the topics that may still be widened, with the time of their creation
         self.ballots = Ballots(self, self._timing)
         self.absences = Absences(self._timing, self._needs_leader)
         # Indexes over the above.
@@ -144,6 +145,7 @@ class ControllerContext:
         self.topics_deletion_started.discard(topic)
         self.topics_ineligible.discard(topic)
         self.topics.discard(topic)
+        self.young.pop(topic, None)
         topic_id = self.topic_ids.pop(topic, None)
         if topic_id is not None:
             self.topic_names.pop(topic_id, None)

@@ -32,6 +32,7 @@ from odradek.controller.partitions.isr_changes import IsrChanges
 from odradek.controller.partitions.reassignment import Reassignment
 from odradek.controller.partitions.replica_reports import elect_waiting
 from odradek.controller.partitions.restores import void_declared, void_remaining
+from odradek.controller.partitions.widening import Widening
 from odradek.controller.state_machines.first_states import derive_partition_states, derive_replica_states
 from odradek.controller.state_machines.partitions import PartitionStateMachine
 from odradek.controller.state_machines.replicas import ReplicaStateMachine
@@ -39,6 +40,7 @@ from odradek.controller.states import PartitionReplica
 from odradek.controller.topics.changes import TopicChanges
 from odradek.controller.topics.deletion import TopicDeletion
 from odradek.controller.topics.untold import take_over_absences, untold_among
+from odradek.controller.topics.young import take_over_young
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.session import ChildHandler, DataHandler, SessionExpiredError, SessionHandler
 from odradek.controller.zk.znodes import paths
@@ -130,7 +132,8 @@ class Controller(ControllerRequests):
         self._topics = TopicChanges(core)
         self._deletion = TopicDeletion(core, self._topics.unwatch)
         self._reassignment = Reassignment(core, self._deletion)
-        self._brokers = BrokerChanges(core, self._deletion, self._reassignment)
+        self._widening = Widening(core, self._reassignment)
+        self._brokers = BrokerChanges(core, self._deletion, self._reassignment, self._widening)
         self._isr = IsrChanges(core, self._reassignment)
         self._elections = LeaderElections(core)
         self._features = Features(core, await_feature_version)
@@ -253,6 +256,7 @@ class Controller(ControllerRequests):
             survey.ask_all()  # the brokers respond while the partitions are read
         make_up_for(context, zk, void_declared(core, self._topics.load()))
         take_over_absences(context, zk)
+        take_over_young(core)
         if has_returned:
             survey.ask_all()
         self._brokers.watch(context.brokers)
@@ -265,6 +269,7 @@ class Controller(ControllerRequests):
         self._reassignment.resume(lambda partition, _: partition not in started)
         self._deletion.resume()
         self._elections.pending_at_failover()
+        self._widening.look_soon()
         self._void_later()
         if self._config.auto_leader_rebalance_enable:
             self._schedule_rebalance(FIRST_REBALANCE_DELAY_MS)
@@ -299,6 +304,10 @@ class Controller(ControllerRequests):
                 ineligible.add(topic)
         return queued - unknown, ineligible
 
+    def _topics_changed(self) -> None:
+        self._topics.topics_changed()
+        self._widening.look_soon()
+
     def _deletion_requested(self) -> None:
         self._topics.deletion_requested(self._deletion)
         self._reassignment.end_deleted()
@@ -309,7 +318,7 @@ class Controller(ControllerRequests):
         state = ControllerState
         table = (
             (paths.BROKER_IDS, "BrokerChange", state.BROKER_CHANGE, self._brokers.brokers_changed),
-            (paths.TOPICS, "TopicChange", state.TOPIC_CHANGE, self._topics.topics_changed),
+            (paths.TOPICS, "TopicChange", state.TOPIC_CHANGE, self._topics_changed),
             (paths.DELETE_TOPICS, "TopicDeletion", state.TOPIC_DELETION, self._deletion_requested),
             (paths.LOG_DIR_EVENTS, "LogDirEventNotification", state.LOG_DIR_CHANGE, self._brokers.log_dirs_failed),
             (paths.ISR_CHANGES, "IsrChangeNotification", state.ISR_CHANGE, self._isr.notified),

@@ -27,6 +27,7 @@ from odradek.controller.partitions.isr_changes import IsrChanges
 from odradek.controller.partitions.move_plans import DroppedLeaders
 from odradek.controller.partitions.preferred import PreferredElection
 from odradek.controller.partitions.reassignment import PartitionError, Reassignment
+from odradek.controller.topics.young import end_youth
 from odradek.controller.zk.session import SessionExpiredError
 from odradek.controller.zk.znodes.access import ControllerMovedError
 from odradek.controller.zk.znodes.payloads import ReplicaAssignment
@@ -60,7 +61,7 @@ from odradek.network.protocol.messages.update_features import (
     UpdateFeaturesRequest,
     UpdateFeaturesResponse,
 )
-from odradek.network.protocol.replica_tags import carried
+from odradek.network.protocol.replica_tags import carried, is_tagged
 
 logger = logging.getLogger("controller.incoming_requests")
 
@@ -164,6 +165,11 @@ class ControllerRequests:
         }
         allow_change = request.allow_replication_factor_change
 
+        def reassign() -> dict[TopicPartition, PartitionError]:
+            if is_tagged(request):
+                end_youth(self._core, self._core.context.young)
+            return self._reassignment.from_api(targets, allow_replication_factor_change=allow_change)
+
         def answer(results: dict[TopicPartition, PartitionError]) -> None:
             topics: dict[str, ReassignableTopicResponse] = {}
             for partition, result in results.items():
@@ -184,7 +190,7 @@ class ControllerRequests:
         self._request(
             "ApiPartitionReassignment",
             ControllerState.ALTER_PARTITION_REASSIGNMENT,
-            lambda: self._reassignment.from_api(targets, allow_replication_factor_change=allow_change),
+            reassign,
             answer,
             lambda code: callback(AlterPartitionReassignmentsResponse(error_code=code, error_message=code.message)),
             DroppedLeaders(self._core, targets, allow_change),

@@ -10,6 +10,7 @@ from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.dynamic.view import ConfigEntry, Source
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.controller.elections.quorum import DEFAULT_REPLICAS, default_min_isr, settled_machines
+from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.controller.topics.admin import AdminZkClient
 from odradek.controller.zk.session import ZkError
 from odradek.controller.zk.znodes.payloads import ReplicaAssignment
@@ -66,6 +67,10 @@ class DefaultReplication:
         if self._config.is_set(FACTOR):
             return self._config.get_int(FACTOR)
         return max(1, min(DEFAULT_REPLICAS, len(self._machines(live)) + len(absent)))
+
+    def may_widen(self, topic: str, factor: int) -> bool:
+        """Whether a new topic with this default `factor` is to get more replicas if further machines start soon."""
+        return factor < DEFAULT_REPLICAS and not self._config.is_set(FACTOR) and topic not in INTERNAL_TOPICS
 
     def of_broker(self, entry: ConfigEntry) -> ConfigEntry:
         """`entry` with the value that a new topic gets."""

@@ -337,7 +337,9 @@ class TopicAdmin:
         if validate_only:
             return None, assignment
         charge(len(assignment))
-        topic_id = self._zk_admin.create_topic(name, assignment, overrides)
+        is_default = not assignments and replication_factor == _DEFAULT
+        may_widen = is_default and self.defaults.may_widen(name, len(assignment[0]))
+        topic_id = self._zk_admin.create_topic(name, assignment, overrides, may_widen=may_widen)
         logger.info("created topic %s with %d partitions: %s", name, len(assignment), dict(assignment))
         return topic_id, assignment
 

@@ -14,7 +14,7 @@ from functools import partial
 
 from odradek.broker.api.leader_and_isr import resigned
 from odradek.broker.replication.become_leader_or_follower import is_of_older_controller
-from odradek.broker.replication.health.activity import activity_of
+from odradek.broker.replication.health.activity import activity_of, listed_logs
 from odradek.broker.requests.checks.cluster_action import is_stale_broker_epoch, require_broker
 from odradek.broker.requests.checks.named_topics import report_internal_topics
 from odradek.broker.requests.context import BrokerContext
@@ -25,7 +25,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataRequest, UpdateMetadataResponse
-from odradek.network.protocol.replica_tags import is_tagged, tags_of
+from odradek.network.protocol.replica_tags import LogsWanted, carried, is_tagged, tags_of
 
 
 @api(ApiKey.UPDATE_METADATA, versions=(0, 8))
@@ -61,6 +61,8 @@ def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
             manager.delayed.elect_leader.check_and_complete(tp)
     if not is_tagged(request):
         return UpdateMetadataResponse()
+    if (wanted := carried(request, LogsWanted)) is not None:
+        return UpdateMetadataResponse(unknown_tags=tags_of(listed_logs(manager.log_manager, set(wanted.topics))))
     written_ns, answered_ns = manager.log_manager.env.written_ns, manager.fetchers.answered_ns()
     activity = activity_of(
         manager.membership, manager.partitions, written_ns, answered_ns, manager.clock.monotonic_ns()

@@ -21,7 +21,7 @@ from odradek.broker.replication.replica.machine import Replica
 from odradek.broker.replication.replica.start import prepare_start_to_follow, take_over_start
 from odradek.broker.replication.replica.state import StoreWait
 from odradek.broker.replication.replica.syncs import LeaderSyncs
-from odradek.controller.elections.quorum import machines_of, spanned, spare
+from odradek.controller.elections.quorum import machines_of, settled_min_isr, spanned, spare
 from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.deletion.cuts import keep_gap, start_after_remote
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
@@ -123,8 +123,9 @@ class Partition(LeaderSyncs):
         return len([replica for replica in self.assignment if replica not in self.adding_replicas])
 
     def min_isr(self, log: PartitionLog) -> int:
-        """`min.insync.replicas`, or the default for this partition's machines."""
-        return log.config.min_insync_replicas or self.default_min_isr
+        """`min.insync.replicas`, or the default for this partition's machines. A reassignment may cap it."""
+        wanted = log.config.min_insync_replicas or self.default_min_isr
+        return settled_min_isr(wanted, self.assignment, self.adding_replicas)
 
     @property
     def effective_min_isr(self) -> int:

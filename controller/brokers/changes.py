@@ -14,6 +14,7 @@ from odradek.controller.events.survey import Survey
 from odradek.controller.events.term import ChangeWatches, enqueue_in_term
 from odradek.controller.partitions.reassignment import Reassignment
 from odradek.controller.partitions.replica_reports import take_reports
+from odradek.controller.partitions.widening import Widening
 from odradek.controller.states import PartitionReplica, ReplicaStatus
 from odradek.controller.topics.deletion import TopicDeletion
 from odradek.controller.topics.untold import end_absences
@@ -32,10 +33,13 @@ logger = logging.getLogger("controller.broker_changes")
 class BrokerChanges:
     """Runs on the event thread, except the watch handlers, which enqueue."""
 
-    def __init__(self, core: ControllerCore, deletion: TopicDeletion, reassignment: Reassignment) -> None:
+    def __init__(
+        self, core: ControllerCore, deletion: TopicDeletion, reassignment: Reassignment, widening: Widening
+    ) -> None:
         self._core = core
         self._deletion = deletion
         self._reassignment = reassignment
+        self._widening = widening
         self._watches = ChangeWatches(core, ControllerState.BROKER_CHANGE)
 
     # -- watches of the registrations ----------------------------------------------------------------------------------
@@ -142,6 +146,7 @@ class BrokerChanges:
             self._forget(dead)
             self._failed(dead, survey)
         self._announce_beside(reporting ^ context.ballots.reporting)
+        self._widening.look_soon()
 
     def _announce_beside(self, brokers: Collection[int]) -> None:
         """They have changed their release. Tell the other replicas of their partitions whether reports count now."""

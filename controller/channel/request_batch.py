@@ -26,7 +26,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState, LeaderAndIsrResponse
 from odradek.network.protocol.messages.stop_replica import StopReplicaResponse
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataPartitionState, UpdateMetadataResponse
-from odradek.network.protocol.replica_tags import MARK, Doubt, Guidance, Standing, tags_of
+from odradek.network.protocol.replica_tags import Doubt, Guidance, Standing, tags_of
 
 
 class _Handlers(Protocol):
@@ -107,9 +107,15 @@ class Outbox:
                 self._send_stop_replica(broker, each.stop_replica)
 
     def ask(
-        self, brokers: list[int], answered: Callable[[int, UpdateMetadataResponse], None], *, for_activity: bool = False
+        self,
+        brokers: list[int],
+        answered: Callable[[int, UpdateMetadataResponse], None],
+        tags: dict[int, bytes] | None = None,
     ) -> None:
-        """Send them just the list of brokers, at once. `answered` is called on a channel's thread."""
+        """Send them just the list of brokers, at once. `answered` is called on a channel's thread.
+
+        Only the brokers that report get the `tags`.
+        """
 
         def on_response(broker: int, response: UpdateMetadataResponse) -> None:
             self._handlers.update_metadata(broker, response)
@@ -117,8 +123,8 @@ class Outbox:
 
         version = self._config.update_metadata_version
         for broker, request in requests.update_metadata(version, self._config, self._context, brokers, ()):
-            if for_activity and broker in self._context.ballots.reporting:
-                request.unknown_tags = MARK
+            if broker in self._context.ballots.reporting:
+                request.unknown_tags = tags
             self._channels.send(broker, request, version, partial(on_response, broker))
 
     def _send_leader_and_isr(self, broker: int, states: list[LeaderAndIsrPartitionState]) -> None:

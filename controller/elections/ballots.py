@@ -10,7 +10,14 @@ from dataclasses import dataclass, replace
 from typing import Final, Protocol
 
 from odradek.controller.elections.eligibility import Ballot, Verdict, barred_of, with_eligibility
-from odradek.controller.elections.quorum import Machines, default_min_isr, machines_of, settled_machines, spare
+from odradek.controller.elections.quorum import (
+    Machines,
+    default_min_isr,
+    machines_of,
+    settled_machines,
+    settled_min_isr,
+    spare,
+)
 from odradek.controller.zk.znodes.payloads import NO_LEADER, Eligibility, PartitionState, ReplicaAssignment
 from odradek.controller.zk.znodes.registrations import LogEnd, Registration
 from odradek.log.topic_partition import TopicPartition
@@ -173,8 +180,9 @@ class Ballots:
 
     def min_isr(self, partition: TopicPartition) -> int:
         """Too high a guess is safe: a leader that could commit despite eligible replicas asks to drop them first."""
-        known = self.min_isrs.get(partition.topic, 2)
-        return known or default_min_isr(self.settled_machines(self._cluster.assignment(partition)))
+        assignment = self._cluster.assignment(partition)
+        wanted = self.min_isrs.get(partition.topic, 2) or default_min_isr(self.settled_machines(assignment))
+        return settled_min_isr(wanted, assignment.replicas, assignment.adding)
 
 
 class Absences:

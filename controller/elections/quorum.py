@@ -47,6 +47,11 @@ def default_min_isr(machines: int) -> int:
     return 2 if machines >= DEFAULT_REPLICAS else 1
 
 
+def settled_min_isr(min_isr: int, replicas: Collection[int], adding: Collection[int]) -> int:
+    """Returns `min_isr`, capped so that the replicas which a reassignment is adding do not raise the required ISR."""
+    return min(min_isr, len(replicas) - len(adding)) if adding else min_isr
+
+
 def spanned(members: Iterable[int], machines: Machines | None) -> int:
     """Returns the number of machines on which these replicas are."""
     machine_of = {} if machines is None else dict(machines.by_replica)

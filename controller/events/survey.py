@@ -11,7 +11,7 @@ from typing import Final
 from odradek.controller.events.core import ControllerCore
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataResponse
-from odradek.network.protocol.replica_tags import Activity, carried
+from odradek.network.protocol.replica_tags import MARK, Activity, LogsWanted, carried, tags_of
 
 _ACTIVITY_MS: Final = 200
 """The activity only orders the work, so the work begins without it after this long."""
@@ -29,7 +29,7 @@ class Survey:
         """Lock-free: only one thread gets its item."""
 
     def ask_all(self) -> None:
-        self._core.batch.outbox.ask(self._core.context.registered_ids, self._note, for_activity=True)
+        self._core.batch.outbox.ask(self._core.context.registered_ids, self._note, MARK)
 
     def await_activity(
         self, brokers: Collection[int], partitions: Iterable[TopicPartition], then: Callable[[], None]
@@ -39,11 +39,16 @@ class Survey:
         telling = context.ballots.reporting.intersection(brokers)
         witnesses = map(telling.intersection, set(map(context.replicas, partitions)))
         self._await(list(filter(None, witnesses)), _ACTIVITY_MS, then)
-        self._core.batch.outbox.ask(sorted(brokers), self._note, for_activity=True)
+        self._core.batch.outbox.ask(sorted(brokers), self._note, MARK)
 
-    def await_brokers(self, brokers: Collection[int], limit_ms: int, then: Callable[[], None]) -> None:
+    def await_brokers(
+        self, brokers: Collection[int], limit_ms: int, then: Callable[[], None], *, topics: Collection[str] = ()
+    ) -> None:
+        """Waits for all `brokers`. Each response lists the broker's logs of these `topics`."""
         self._await([{each} for each in brokers], limit_ms, then)
-        self._core.batch.outbox.ask(sorted(brokers), self._note)
+        self._core.batch.outbox.ask(
+            sorted(brokers), self._note, tags_of(LogsWanted(topics=list(topics))) if topics else None
+        )
 
     def _await(self, groups: Collection[set[int]], limit_ms: int, then: Callable[[], None]) -> None:
         self._groups, self._then = groups, iter((then,))

@@ -28,6 +28,7 @@ from odradek.controller.partitions.move_plans import DroppedLeaders, ReadyMoves,
 from odradek.controller.state_machines.state_writes import write_states
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.topics.deletion import TopicDeletion
+from odradek.controller.topics.young import end_youth
 from odradek.controller.zk.ops import Code
 from odradek.controller.zk.session import SessionExpiredError
 from odradek.controller.zk.znodes import paths
@@ -73,6 +74,7 @@ class Reassignment:
         self, targets: Targets, *, allow_replication_factor_change: bool = True
     ) -> dict[TopicPartition, PartitionError]:
         """AlterPartitionReassignments: the outcome of each partition. The newest request wins, also over the znode."""
+        end_youth(self._core, (each.topic for each in targets))
         results: dict[TopicPartition, PartitionError] = {}
         accepted: dict[TopicPartition, ReplicaAssignment] = {}
         for partition, target in targets.items():
@@ -105,13 +107,18 @@ class Reassignment:
         again = Reply(partial(self._from_znode, is_drained=True))
         if not is_drained and core.drains.begin(DroppedLeaders(core, targets, may_change_factor=True), again):
             return set()
-        current = core.context.assignment
-        results = self._trigger({item: current(item).reassign_to(target) for item, target in targets.items()})
+        end_youth(core, (each.topic for each in targets))
+        results = self.start(targets)
         failed = {partition: error for partition, error in results.items() if not error.ok}
         if failed:
             logger.warning("Could not start the reassignment of %s", failed)
             self._remove_from_znode(lambda partition, _: partition in failed)
         return results.keys() - failed.keys()
+
+    def start(self, targets: Mapping[TopicPartition, Sequence[int]]) -> dict[TopicPartition, PartitionError]:
+        """Begins to move these partitions, and returns the outcome of each."""
+        current = self._core.context.assignment
+        return self._trigger({item: current(item).reassign_to(target) for item, target in targets.items()})
 
     def resume(self, wanted: Callable[[TopicPartition, ReplicaAssignment], bool]) -> None:
         """Go on with those running moves that `wanted` selects."""

@@ -16,6 +16,7 @@ from odradek.controller.elections.eligibility import voided
 from odradek.controller.events.core import ControllerCore
 from odradek.controller.state_machines.state_writes import write_states
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
+from odradek.controller.topics.young import end_youth
 from odradek.controller.zk.ops import Code, Delete
 from odradek.controller.zk.znodes.payloads import PartitionState
 from odradek.controller.zk.znodes.restore_mark import RESTORE_MARK
@@ -62,6 +63,8 @@ def _void_marked(core: ControllerCore, partitions: Collection[TopicPartition]) -
 
 def void_reported(core: ControllerCore, broker: int, partitions: Collection[TopicPartition]) -> None:
     """`broker` has reported that its logs are newer than these states. The replicas are told, and report."""
+    if partitions:
+        end_youth(core, core.context.young)
     _void(core, partitions, f"ZooKeeper is older than the data of broker {broker}", is_declared=False)
     _announce(core, partitions)
 

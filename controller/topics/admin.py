@@ -7,10 +7,11 @@ from collections.abc import Callable, Mapping, Sequence
 from odradek.controller.topic_names import can_collide, check_collision, check_topic_name
 from odradek.controller.topics.placement import add_absent, assign_replicas, avoid_full_brokers
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.ops import Code
+from odradek.controller.zk.ops import Code, Create
 from odradek.controller.zk.session import RequestTooLargeError, ZkError
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.configs import ANY_VERSION, ConfigEdit
+from odradek.controller.zk.znodes.controller_notes import YOUNG
 from odradek.controller.zk.znodes.full_brokers import read_full_brokers
 from odradek.controller.zk.znodes.machines import machine_by_broker, read_machines
 from odradek.controller.zk.znodes.payloads import ReplicaAssignment, TopicZnode, encode_config, encode_topic
@@ -112,18 +113,24 @@ class AdminZkClient:
         _check_assignment(assignment)
         self._validate_topic_config(config)
 
-    def create_topic(self, topic: str, assignment: Assignment, config: Mapping[str, str] | None = None) -> bytes | None:
+    def create_topic(
+        self, topic: str, assignment: Assignment, config: Mapping[str, str] | None = None, *, may_widen: bool = False
+    ) -> bytes | None:
         """Create a topic with this assignment (partition to brokers, preferred leader first); returns its id.
 
-        The topic and its configs are written in one transaction, so a refused request leaves nothing.
+        The topic and its configs are written in one transaction, so a refused request leaves nothing. With
+        `may_widen`, the controller adds replicas if further machines start soon.
         """
         overrides = dict(config or {})
         self.validate_new_topic(topic, assignment, overrides)
         topic_id = new_uuid(self._chance) if self._use_topic_ids else None
         znode = TopicZnode(topic_id, {number: ReplicaAssignment(tuple(ids)) for number, ids in assignment.items()})
         data = encode_topic(znode)
+        notes = [Create(f"{YOUNG}/{topic_id.hex()}")] if may_widen and topic_id is not None else []
         try:
-            self._client.create_with_config(paths.topic(topic), data, f"{paths.TOPIC_CONFIG}/{topic}", overrides)
+            self._client.create_with_config(
+                [Create(paths.topic(topic), data), *notes], f"{paths.TOPIC_CONFIG}/{topic}", overrides
+            )
         except RequestTooLargeError as error:
             if len(encode_config(overrides)) > len(data):
                 raise

@@ -13,6 +13,7 @@ from odradek.controller.events.term import ChangeWatches
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.topics.deletion import TopicDeletion
 from odradek.controller.topics.untold import note_absences
+from odradek.controller.topics.young import claim_young
 from odradek.controller.zk.session import SessionExpiredError, ZkError
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import TopicZnode
@@ -72,6 +73,7 @@ class TopicChanges:
         context.topics |= current
         self.watch(new)
         added = self._take_in(self._core.zk.topics(new))
+        claim_young(self._core, new)
         if new or gone:
             logger.info("New topics: %s, deleted topics: %s", new, sorted(gone))
         self._create_partitions(added)

@@ -14,6 +14,7 @@ from odradek.controller.events.core import ControllerCore
 from odradek.controller.feature_levels import TIERED_STORAGE
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.topics.untold import untold_among
+from odradek.controller.topics.young import end_youth
 from odradek.controller.zk.znodes.paths import DELETED_TOPIC_IDS
 
 logger = logging.getLogger("controller.topic_deletion")
@@ -146,6 +147,7 @@ class TopicDeletion:
         """
         core, context = self._core, self._core.context
         self._stop_watching_topic(topic)
+        end_youth(core, [topic])
         core.replicas.change(
             context.replicas_in_state(topic, ReplicaStatus.DELETION_SUCCESSFUL), ReplicaStatus.NON_EXISTENT
         )

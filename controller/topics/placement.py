@@ -7,6 +7,8 @@ from collections.abc import Collection, Mapping, Sequence
 from itertools import chain, cycle, zip_longest
 from typing import Final
 
+from odradek.controller.elections.quorum import DEFAULT_REPLICAS
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.chance import Chance
 
@@ -139,6 +141,35 @@ def add_absent(
     turns = cycle([cycle(brokers) for brokers in sorted(machines, key=lambda _: chance.random())])
     for replicas in assignment.values():
         replicas.extend(next(next(turns)) for _ in range(count))
+
+
+def further_replicas(
+    assignment: Mapping[TopicPartition, Sequence[int]],
+    able: Mapping[TopicPartition, Collection[int]],
+    racks: Mapping[int, str | None],
+    machines: Mapping[int, int],
+    load: Mapping[int, int],
+) -> dict[TopicPartition, list[int]]:
+    """Returns the partitions that get followers on further machines, each with all its replicas.
+
+    All end with the same number: the default, or what the brokers that are `able` to take each of them allow. A
+    follower goes to the rack with the fewest replicas of its partition, and then to the broker with the least `load`.
+    """
+
+    def free(partition: TopicPartition, replicas: Sequence[int]) -> list[int]:
+        used = {machines.get(each, each) for each in replicas}
+        return [each for each in able[partition] if machines.get(each, each) not in used]
+
+    widths = (len(old) + len({machines.get(it, it) for it in free(each, old)}) for each, old in assignment.items())
+    factor, counts = min([DEFAULT_REPLICAS, *widths]), Counter(load)
+    widened = {each: list(old) for each, old in assignment.items() if len(old) < factor}
+    for partition, replicas in widened.items():
+        while len(replicas) < factor:
+            used_racks = [racks.get(each) for each in replicas]
+            *_, broker = min((used_racks.count(racks[it]), counts[it], it) for it in free(partition, replicas))
+            replicas.append(broker)
+            counts[broker] += 1
+    return widened
 
 
 def alternate_racks(racks: Mapping[int, str]) -> list[int]:

@@ -11,7 +11,7 @@ It travels in one tagged field of Kafka's messages, which Apache Kafka and earli
 | AlterPartition request               | `Reports`                                                      |
 | its response                         | empty, if it has `handovers`: the controller takes those       |
 | partitions of its response           | `Guidance`, unless that is the default                         |
-| UpdateMetadata request               | empty: the controller takes `Activity`                         |
+| UpdateMetadata request               | empty, or `LogsWanted`: the controller takes `Activity`        |
 | its response                         | `Activity`                                                     |
 | partitions of UpdateMetadata         | `Standing`, if there is no leader or an eligible replica       |
 | Metadata request                     | empty: the client takes `Standing`                             |
@@ -22,6 +22,7 @@ It travels in one tagged field of Kafka's messages, which Apache Kafka and earli
 | the same request without topics      | `DiskNotice`                                                   |
 | its response                         | `Duties`                                                       |
 | ElectLeaders request                 | empty: an injected fault, so the leaders do not drain          |
+| AlterPartitionReassignments request  | empty: a decommission, so no young topic is widened any more   |
 | DescribeLogDirs request              | empty: the client takes `HeldBack`                             |
 | its response                         | `HeldBack`                                                     |
 | DeleteRecords request without topics | `GiveUp`                                                       |
@@ -240,13 +241,28 @@ class WrittenTopic(Struct):
     """The time since each one's last append. A follower counts it only up to its leader's last response."""
 
 
+class LogsWanted(Message, flexible=0):
+    """From the controller, before it widens these topics."""
+
+    topics: list[str] = array(string)
+
+
+class LogSize(Struct):
+    topic: str = string()
+    partition: int = int32()
+    size: int = int64()
+
+
 class Activity(Message, flexible=0):
-    """From a broker, for the order in which the controller handles many partitions."""
+    """From a broker, for the order in which the controller handles many partitions, or in response to `LogsWanted`."""
 
     roles_epoch: int = int64(default=-1)
     """The broker epoch of the last LeaderAndIsr request that it has applied."""
     topics: list[WrittenTopic] = array(WrittenTopic)
     """Its replicas that were written last, as a leader or as a follower."""
+    lists_logs: bool = boolean(tag=0)
+    """Whether `logs` has all its logs of the wanted topics, assigned or not. A failed log directory may hide some."""
+    logs: list[LogSize] = array(LogSize, tag=1)
 
 
 class FullReplica(Struct):

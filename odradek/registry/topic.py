@@ -59,16 +59,7 @@ class SchemasTopic:
         client, name, self.replication_factor = self.client, self.partition.topic, replication_factor
         known = described_topics(client, client.clock, [name], client.request_timeout_ms).get(name)
         if known is None or known.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            asked = replicas = replication_factor or min(_REPLICAS, machine_count(client))
-            # Only the brokers' default can place a replica on a machine that is down.
-            if not replication_factor and replicas < (default := default_replicas(client, name)) <= _REPLICAS:
-                asked, replicas = BROKER_DEFAULT, default
-            configs = {
-                "cleanup.policy": "compact",
-                "min.insync.replicas": str(replicas // 2 + 1 if replicas > 2 else 1),
-                "unclean.leader.election.enable": "false",
-            }
-            create_topic(client, name, 1, asked, configs.items(), exist_ok=True)
+            self._create()
         found = self._once_known(lambda: client.topic(name, refresh=True))
         if len(found.partitions) != 1:
             raise CommandError(f"{name} has {len(found.partitions)} partitions, and a registry's topic must have one")
@@ -77,6 +68,22 @@ class SchemasTopic:
         self._position = self._offset(EARLIEST, _UNCOMMITTED, client.failover_timeout_ms)
         self._fetcher.route({}, {name: self._topic_id})
         return self._position
+
+    def _create(self) -> None:
+        """Prefers the brokers' default factor, which also counts machines that are down or that start soon after."""
+        client, name = self.client, self.partition.topic
+        asked = replicas = self.replication_factor or min(_REPLICAS, machine_count(client))
+        default, follows_machines = (
+            (BROKER_DEFAULT, False) if self.replication_factor else default_replicas(client, name)
+        )
+        if replicas <= default <= _REPLICAS:
+            asked, replicas = BROKER_DEFAULT, default
+        configs = {"cleanup.policy": "compact", "unclean.leader.election.enable": "false"}
+        if replicas > 2:
+            configs["min.insync.replicas"] = str(replicas // 2 + 1)
+        elif not follows_machines:  # otherwise it is 1 now, and rises with a third replica
+            configs["min.insync.replicas"] = "1"
+        create_topic(client, name, 1, asked, configs.items(), exist_ok=True)
 
     def close(self) -> None:
         """End the retries of calls on other threads, for which the process would wait at its exit."""

@@ -2,6 +2,7 @@
 
 import shlex
 import shutil
+import time
 
 import pytest
 
@@ -16,7 +17,7 @@ from tests.support.commands import run
 from tests.support.machines import Machine
 from tests.support.polling import eventually
 from tests.support.registry import running_registry
-from tests.support.releases import PORTIONS_RELEASE, run_from, source_of
+from tests.support.releases import CATALOGS_RELEASE, PORTIONS_RELEASE, run_from, source_of
 from tests.support.replication import IdempotentLoad, read_back, seen_partitions, wait_in_sync
 from tests.support.zookeeper import zookeeper_client
 
@@ -102,7 +103,54 @@ def test_a_topic_gets_a_replica_on_each_machine_up_to_three(make_site):
         site.wait_topic(wanted.name, 1)
         assert described(site.address, TOPIC, wanted.name, MIN_ISR) == min_isr
         assert [described(site.address, BROKER, "0", key) for key in (FACTOR, MIN_ISR)] == [factor, min_isr]
-    assert described(site.address, TOPIC, "created-1", MIN_ISR) == 1
+        odradek(site.address, f"topics create explicit-{number} --replication-factor {factor}")
+    assert described(site.address, TOPIC, "explicit-1", MIN_ISR) == 1
+
+
+def test_topics_that_are_created_while_the_brokers_start_are_widened(make_site, tmp_path):
+    site = make_site(3)
+    site.bring_back(0)
+    odradek(site.address, "produce orders", b"record\n")
+    with running_registry(site.address, tmp_path):
+        site.bring_back(1, 2)
+        for topic in ("orders", "_schemas"):
+            eventually(lambda topic=topic: replicas_of(site.zookeeper, topic) == [{0, 1, 2}], topic)
+            eventually(lambda topic=topic: described(site.address, TOPIC, topic, MIN_ISR) == 2, topic)
+    site.brokers[0].kill()
+    shutil.rmtree(site.brokers[0].data)
+    site.bring_back(0)
+    wait_in_sync(site, "orders", 30_000)
+    assert read_back(site, "orders", 1)[0] == [b"record"]
+
+
+def test_no_topic_is_widened_beside_an_earlier_release_or_after_a_decommission(make_site, tmp_path):
+    site = make_site(2)
+    site.bring_back(0)
+    odradek(site.address, "produce orders", b"record\n")
+    current = site.brokers[1].tree
+    run_from(site.brokers[1], source_of(CATALOGS_RELEASE, tmp_path / "source"))
+    site.bring_back(1)
+    time.sleep(2)
+    odradek(site.address, "brokers decommission 1")
+    site.take_away(1)
+    odradek(site.address, "topics create later")
+    run_from(site.brokers[1], current)
+    site.bring_back(1)
+    eventually(lambda: replicas_of(site.zookeeper, "later") == [{0, 1}])
+    assert replicas_of(site.zookeeper, "orders") == [{0}]
+
+
+def test_a_lone_broker_is_recreated_without_its_id_and_its_volume(make_site):
+    site = make_site(1)
+    (broker,) = site.brokers
+    del broker.settings["broker.id"]
+    for number in range(3):
+        broker.start()
+        eventually(lambda number=number: run("topics", "create", f"orders-{number}", "-b", site.address).code == 0)
+        odradek(site.address, f"produce orders-{number}", b"record\n")
+        assert replicas_of(site.zookeeper, f"orders-{number}") == [{1001 + number}]
+        assert broker.stop() == 0
+        shutil.rmtree(broker.data)
 
 
 def test_three_brokers_lose_a_disk_and_no_record(make_site):

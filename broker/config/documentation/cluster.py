@@ -33,7 +33,8 @@ KEYS: dict[str, str] = {
     "controlled.shutdown.retry.backoff.ms": "Delay between controlled shutdown attempts, in ms.",
     "controller.socket.timeout.ms": "Socket timeout of the connections between controller and brokers, in ms.",
     "default.replication.factor": "Replication factor for topics that are created automatically or without an "
-    "explicit replication factor. Unless it is set, such a topic gets a replica on each machine, up to three.",
+    "explicit replication factor. Unless it is set, such a topic gets a replica on each machine, up to three, "
+    "including machines that start in its first hour while it is small.",
     "num.partitions": "Number of partitions for topics that are created automatically or without an explicit "
     "partition count.",
     "auto.create.topics.enable": "Whether a topic is created automatically when a client requests metadata for a "

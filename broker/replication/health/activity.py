@@ -1,15 +1,16 @@
-"""What this broker tells the controller, so that a change of many partitions can begin with the busy ones."""
+"""What this broker tells the controller when it is asked: which partitions are busy, or which logs it has."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from dataclasses import dataclass
 from heapq import nsmallest
 from typing import Final
 
 from odradek.broker.replication.partitions import Partitions
+from odradek.log.management.manager import LogManager
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.replica_tags import Activity, WrittenTopic
+from odradek.network.protocol.replica_tags import Activity, LogSize, WrittenTopic
 
 _MOST: Final = 2_000
 """A broker names at most so many partitions."""
@@ -44,3 +45,11 @@ def activity_of(
         topic.partitions.append(number)
         topic.ages_ms.append(age_ms)
     return Activity(roles_epoch=membership.roles_epoch, topics=list(topics.values()))
+
+
+def listed_logs(logs: LogManager, topics: Container[str]) -> Activity:
+    """Lists this broker's logs of these topics, whether they are assigned to it or not."""
+    found = (log for log in logs.all_logs() if log.topic_partition.topic in topics and not log.is_future)
+    sizes = {log.topic_partition: log.size for log in found}
+    listed = [LogSize(topic=topic, partition=number, size=size) for (topic, number), size in sizes.items()]
+    return Activity(lists_logs=not logs.offline_log_dirs, logs=listed)

@@ -106,11 +106,10 @@ class ConfigZnodes(ControllerZnodes):
         if data is None and entity_path.count("/") == 3:
             self._remove_empty_user(entity_path.rsplit("/", 2)[0])
 
-    def create_with_config(self, path: str, data: bytes, entity_path: str, config: Mapping[str, str]) -> None:
-        """Create a znode and replace the overrides of an entity, or do neither. Raises `ZkError` with `NODE_EXISTS`,
+    def create_with_config(self, znodes: Sequence[Create], entity_path: str, config: Mapping[str, str]) -> None:
+        """Create znodes and replace the overrides of an entity, or do neither. Raises `ZkError` with `NODE_EXISTS`,
         also if the answer was lost."""
-        also = [Create(path, data)]
-        self._write(paths.config_entity(entity_path), encode_config(config), ANY_VERSION, also, True, exists=False)
+        self._write(paths.config_entity(entity_path), encode_config(config), ANY_VERSION, znodes, True, exists=False)
 
     def _write(
         self,

@@ -3,9 +3,10 @@
 | znode                        | meaning                                                              |
 |------------------------------|----------------------------------------------------------------------|
 | `/brokers/absent/ID`         | No controller has told broker ID anything since the znode was made.  |
+| `/brokers/young/TOPIC_ID`    | The topic got too few replicas by default, and nobody has moved one. |
 
 Each has the epoch of the last controller. One with an earlier epoch has seen a controller of another release, which
-may have made it untrue.
+may have made it untrue. A note that a broker has written is empty until a controller claims it.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from odradek.controller.zk.ops import Create, Delete, SetData, Stat
 from odradek.controller.zk.znodes.access import ZnodeAccess
 
 ABSENT: Final = "/brokers/absent"
+YOUNG: Final = "/brokers/young"
 
 
 def write_notes(zk: ZnodeAccess, parent: str, names: Iterable[str], epoch: int, fence: int) -> dict[str, Stat]:
@@ -27,13 +29,22 @@ def write_notes(zk: ZnodeAccess, parent: str, names: Iterable[str], epoch: int, 
     return {name: stat for name, (_, stat) in _read(zk, parent, ordered).items()}
 
 
-def take_over_notes(zk: ZnodeAccess, parent: str, wanted: Container[str], epoch: int, fence: int) -> dict[str, Stat]:
-    """Returns the `wanted` notes that the previous controller has maintained, and deletes all others."""
+def claim_notes(zk: ZnodeAccess, parent: str, names: Iterable[str], epoch: int, fence: int) -> dict[str, Stat]:
+    """Writes this controller's epoch into those of the notes that exist, and returns the stat of each."""
+    found = {name: stat for name, (_, stat) in _read(zk, parent, list(names)).items()}
+    if found:
+        zk.fenced([SetData(f"{parent}/{name}", _stamp(epoch)) for name in found], fence)
+    return found
+
+
+def take_over_notes(
+    zk: ZnodeAccess, parent: str, wanted: Container[str], epoch: int, fence: int, new: Container[str] = ()
+) -> dict[str, Stat]:
+    """Claims the `wanted` notes that the previous controller has maintained or that are `new`, and deletes the rest."""
     found = _read(zk, parent, zk.children(parent, watch=False))
-    kept = {name: stat for name, (data, stat) in found.items() if name in wanted and data == _stamp(epoch - 1)}
-    delete_notes(zk, parent, sorted(found.keys() - kept.keys()), fence)
-    zk.fenced([SetData(f"{parent}/{name}", _stamp(epoch)) for name in kept], fence)
-    return kept
+    kept = [name for name, (data, _) in found.items() if name in wanted and (data == _stamp(epoch - 1) or name in new)]
+    delete_notes(zk, parent, sorted(found.keys() - set(kept)), fence)
+    return claim_notes(zk, parent, kept, epoch, fence)
 
 
 def delete_notes(zk: ZnodeAccess, parent: str, names: Iterable[str], fence: int) -> None:

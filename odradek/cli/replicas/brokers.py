@@ -21,7 +21,9 @@ from odradek.client.placement.replicas import placements as read_placements
 from odradek.client.refusals import check_code
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
 from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest
+from odradek.network.protocol.replica_tags import MARK
 from odradek.timer.plurals import counted
 
 # Topics may be created on a broker while it is drained, so it is looked at again; not without end.
@@ -161,6 +163,8 @@ def decommission(
         drained, siblings = _with_siblings(client, set(broker_ids), whole_machines=machine)
         subject = named(drained)
         mover = Mover(client, subject, at_once, throttle, ignores_space=ignore_space)
+        if not dry_run:  # or the controller could widen a new topic onto these brokers
+            client.call_controller(AlterPartitionReassignmentsRequest(unknown_tags=MARK))
         for attempt in range(_ROUNDS):
             metadata, running, after = found = read_placements(client, ended=ended)
             ended = {tp: each.target for tp, each in running.items()}

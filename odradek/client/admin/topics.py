@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from odradek.network.protocol.messages.create_topics import CreatableTopic
 
 BROKER_DEFAULT = -1
+_UNSET = 5  # the source DEFAULT_CONFIG
 TOPIC_PATIENCE_MS = 5_000
 """How long brokers may lag behind the controller in what they know of a topic."""
 NOT_YET = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.LEADER_NOT_AVAILABLE})
@@ -100,13 +101,17 @@ def grow_topics(
     return [results[name] for name in counts]
 
 
-def default_replicas(client: ClusterClient, name: str) -> int:
-    """The replication factor that the brokers would give a new topic of this name; -1 if they do not tell."""
+def default_replicas(client: ClusterClient, name: str) -> tuple[int, bool]:
+    """The replication factor that the brokers would give a new topic of this name; -1 if they do not tell.
+
+    The second value says whether they are known to leave its `min.insync.replicas` unset.
+    """
     from odradek.network.protocol.messages import create_topics as messages
 
     topic = messages.CreatableTopic(name=name, num_partitions=1, replication_factor=BROKER_DEFAULT)
     (result,) = client.call_controller(messages.CreateTopicsRequest(topics=[topic], validate_only=True)).topics
-    return BROKER_DEFAULT if result.error_code else int(result.replication_factor)
+    is_unset = any(it.name == "min.insync.replicas" and it.config_source == _UNSET for it in result.configs or ())
+    return BROKER_DEFAULT if result.error_code else int(result.replication_factor), is_unset
 
 
 def partition_count(client: ClusterClient, clock: Clock, topic: str, timeout_ms: int) -> int:
