@@ -1,8 +1,12 @@
 """CreateTopics for a name whose earlier topic is still being deleted."""
 
+import socket
+from dataclasses import replace
+
 import pytest
 
 from odradek.broker.admin.topics import CreationRetries
+from odradek.controller.zk.znodes.payloads import EndPoint, encode_broker
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicResult
@@ -14,6 +18,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests.support.polling import eventually
+from tests.support.zookeeper import zookeeper_client
 from tests.unit.broker.in_process import in_process_broker
 
 EXISTS, UNKNOWN = ErrorCode.TOPIC_ALREADY_EXISTS, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
@@ -36,8 +41,15 @@ def test_a_topic_is_created_again_right_after_its_deletion(tmp_path, chroot):
 def test_a_deletion_that_needs_an_offline_broker_is_not_awaited(tmp_path, chroot, features, codes):
     with in_process_broker(tmp_path, chroot, {"odradek.initial.features": features}) as broker:
         broker.create("other")
-        broker.context.zk_admin.create_topic("orders", {0: [1, 2]})
-        eventually(lambda: broker.context.metadata_cache.contains_topic("orders"))
+        cache = broker.context.metadata_cache
+        with socket.create_server(("127.0.0.1", 0)) as silent, zookeeper_client(chroot) as zk:
+            endpoint = EndPoint("PLAINTEXT", *silent.getsockname(), "PLAINTEXT")
+            second = replace(broker.context.controller.broker_info, id=2, endpoints=(endpoint,))
+            zk.create("/brokers/ids/2", encode_broker(second, 5, 0), ephemeral=True)
+            eventually(lambda: cache.is_alive(2))
+            broker.context.zk_admin.create_topic("orders", {0: [1, 2]})
+            eventually(lambda: cache.contains_topic("orders"))
+        eventually(lambda: not cache.is_alive(2))
         broker.call(DeleteTopicsRequest(topics=[DeleteTopicState(name="orders")], timeout_ms=20_000), 6)
         assert broker.try_create("orders", timeout_ms=3_600_000).error_code == EXISTS
         grow = CreatePartitionsRequest(topics=[CreatePartitionsTopic(name="orders", count=2, assignments=None)])
