@@ -167,22 +167,27 @@ def _settings(given: dict[str, str], own: Path | None, file: Path | None) -> Cli
 @contextlib.contextmanager
 def cluster(servers: str) -> Iterator[ClusterClient]:
     """A client; failures inside the block become a CommandError."""
-    wrap = command_security()
+    with new_client(servers, command_settings()) as client, failures_reported(servers):
+        yield client
+
+
+def new_client(servers: str, settings: ClientSettings, option: str = "--bootstrap-server") -> ClusterClient:
+    """A client with these settings and the running command's time limit. Raises CommandError, which names `option`."""
+    wrap = settings.security(CLIENT_ID)
     meta = click.get_current_context().meta
-    settings: ClientSettings = meta[_SETTINGS]
     timeout_ms, said = meta[_TIMEOUT]
     times: dict[str, Any] = settings.times()
     if said or "request_timeout_ms" not in times:
         times["request_timeout_ms"] = timeout_ms
     api_ms = times.pop("api_timeout_ms", None)
-    if api_ms and (not said or "default.api.timeout.ms" in meta[_GIVEN]):  # a file does not override the option
+    if api_ms and (not said or "default.api.timeout.ms" in settings.given):  # a file does not override the option
         times["api_timeout_ms"] = max(api_ms, times["request_timeout_ms"])
     if "reconnect_backoff_max_ms" in times:
         times.setdefault("reconnect_backoff_ms", _RECONNECT_BACKOFF_MS)
     client_id = settings.get("client.id") or CLIENT_ID
     on_lost = functools.partial(warn_of_lost_response, click.get_current_context())
     try:
-        client = ClusterClient(
+        return ClusterClient(
             servers,
             client_id,
             SystemClock(),
@@ -192,20 +197,24 @@ def cluster(servers: str) -> Iterator[ClusterClient]:
             **times,
         )
     except ValueError as error:
-        raise CommandError(f"--bootstrap-server: {error}; expected HOST:PORT,...", exit_code=2) from None
-    with client:
-        try:
-            yield client
-        except ApiError as error:
-            raise CommandError(describe(error.code, error.message)) from None
-        except UnsupportedVersion as error:
-            raise CommandError(f"{error}; {CURES[ErrorCode.UNSUPPORTED_VERSION]}") from None
-        except BrokenPipeError:  # of standard output: a connection raises ConnectionFailed
-            raise
-        except (OSError, ProtocolError) as error:
-            if isinstance(error, ProtocolError) and "cannot be encoded" in str(error):
-                raise CommandError(f"a value does not fit in the request: {error}") from None
-            raise CommandError(unreachable(servers, error)) from None
+        raise CommandError(f"{option}: {error}; expected HOST:PORT,...", exit_code=2) from None
+
+
+@contextlib.contextmanager
+def failures_reported(servers: str) -> Iterator[None]:
+    """Turn the failures of requests to this cluster into a CommandError."""
+    try:
+        yield
+    except ApiError as error:
+        raise CommandError(describe(error.code, error.message)) from None
+    except UnsupportedVersion as error:
+        raise CommandError(f"{error}; {CURES[ErrorCode.UNSUPPORTED_VERSION]}") from None
+    except BrokenPipeError:  # of standard output: a connection raises ConnectionFailed
+        raise
+    except (OSError, ProtocolError) as error:
+        if isinstance(error, ProtocolError) and "cannot be encoded" in str(error):
+            raise CommandError(f"a value does not fit in the request: {error}") from None
+        raise CommandError(unreachable(servers, error)) from None
 
 
 def command_settings() -> ClientSettings:
