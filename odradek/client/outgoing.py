@@ -8,8 +8,8 @@ from typing import Self
 
 from odradek.log.records.batch import HEADER_SIZE, MAX_INT32, Buffer, RecordBatch, write_header
 from odradek.log.records.compression.codecs import Codec, compress
-from odradek.log.records.core import Writer
-from odradek.log.records.record import batch_attributes, iter_records
+from odradek.log.records.core import Reader, Writer
+from odradek.log.records.record import batch_attributes, reader_of
 
 NewRecord = tuple[int, Buffer | None, Buffer | None, Sequence[tuple[str, Buffer | None]]]
 """Timestamp, key, value and headers."""
@@ -57,13 +57,21 @@ class Batch:
         This one must be stamped and hold two records at least.
         """
         whole = RecordBatch(self.data)
-        records = [(each.timestamp, each.key, each.value, each.headers) for each in iter_records(whole)]
-        middle = len(records) // 2
-        parts = Batch.of(records[:middle], self.codec), Batch.of(records[middle:], self.codec)
+        reader, middle = reader_of(whole), self.count // 2
+        parts = self._next(reader, middle), self._next(reader, self.count - middle)
         for part, first in zip(parts, (0, middle), strict=True):
             sequence = whole.base_sequence if whole.base_sequence < 0 else (whole.base_sequence + first) & MAX_INT32
             part.stamp(whole.producer_id, whole.producer_epoch, sequence, transactional=whole.is_transactional)
         return parts
+
+    def _next(self, reader: Reader, count: int) -> Batch:
+        """A batch of the reader's next records. Their bytes are copied, so a header name need not be UTF-8."""
+        writer, deltas = Writer(), []
+        while len(deltas) < count and reader.next():
+            deltas.append(reader.timestamp_delta)
+            writer.copy_record(reader, deltas[-1] - deltas[0], len(deltas) - 1)
+        times = self.base_timestamp + deltas[0], self.base_timestamp + max(deltas)
+        return Batch(packed(writer.view(), self.codec), count, self.codec, *times)
 
 
 def packed(records: Buffer, codec: int) -> memoryview:
