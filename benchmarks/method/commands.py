@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import subprocess
@@ -20,22 +21,34 @@ def odradek(*arguments: str) -> list[str]:
 
 
 def timed(
-    words: Sequence[str], variables: Mapping[str, str], out: IO[bytes] | int = subprocess.DEVNULL
+    words: Sequence[str],
+    variables: Mapping[str, str],
+    out: IO[bytes] | int = subprocess.DEVNULL,
+    piped_from: Sequence[Sequence[str]] = (),
 ) -> tuple[float, float]:
     """The seconds of a command, and its peak resident size in MB, sampled every 5 ms. Raises RuntimeError if it fails.
 
     `variables` are those of a broker's target, so that the command has cached bytecode, as an installation has it.
+    `piped_from` are the commands before it in a pipeline, whose sizes are added.
     """
-    peak_kb = 0
-    with tempfile.TemporaryFile() as errors:
-        began = time.perf_counter()
-        with subprocess.Popen(words, cwd=ROOT, env={**os.environ, **variables}, stdout=out, stderr=errors) as child:
-            while child.poll() is None:
-                if peak := re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{child.pid}/status").read_text()):
-                    peak_kb = int(peak[1])
-                time.sleep(0.005)
+    children: list[subprocess.Popen[bytes]] = []
+    peaks_kb: dict[int, int] = {}
+    with tempfile.TemporaryFile() as errors, contextlib.ExitStack() as stack:
+        began, environment = time.perf_counter(), {**os.environ, **variables}
+        for command in (*piped_from, words):
+            source = children[-1].stdout if children else None
+            sink = out if command is words else subprocess.PIPE
+            child = subprocess.Popen(command, cwd=ROOT, env=environment, stdin=source, stdout=sink, stderr=errors)
+            children.append(stack.enter_context(child))
+            if source is not None:
+                source.close()
+        while running := [each.pid for each in children if each.poll() is None]:
+            for pid in running:
+                if peak := re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text()):
+                    peaks_kb[pid] = int(peak[1])
+            time.sleep(0.005)
         seconds = time.perf_counter() - began
-        if child.returncode:
+        if any(each.returncode for each in children):
             errors.seek(0)
             raise RuntimeError(errors.read().decode(errors="replace"))
-    return seconds, peak_kb / 1024
+    return seconds, sum(peaks_kb.values()) / 1024

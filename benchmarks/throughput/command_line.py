@@ -1,4 +1,4 @@
-"""`odradek produce` and `odradek consume` beside kcat, on 100 MB of lines: plain, with keys, as JSON, and large.
+"""`odradek produce`, `consume` and `copy` beside kcat, on 100 MB of lines: plain, with keys, as JSON, and large.
 
     python -m benchmarks.throughput.command_line [--quick] [--json] [--rounds N] [--only TEXT]
 
@@ -6,7 +6,8 @@ Each figure is of the whole process, its start included, against one Odradek bro
 it is large. Lines with keys go to six partitions, and the others to one. Both producers are idempotent and read the
 same file. kcat has no JSON input, so it sends as plain lines what Odradek checks as JSON values. Both consumers write
 to a file, which must hold the input's lines. kcat's queues are large enough for it never to pause.
-The memory is the process's peak resident size, sampled every 5 ms.
+`copy` is compared with one kcat that is piped into another, which keeps only values and keys.
+The memory is the sum of the processes' peak resident sizes, sampled every 5 ms.
 """
 
 from __future__ import annotations
@@ -75,26 +76,43 @@ class Bench:
         self._input, self._output = directory / self._topic, directory / "output"
         with self._input.open("wb") as file:
             file.writelines(self._kind.line % number for number in range(self._lines))
-        self._store("odradek", self._topic)
+        self._store("odradek", self._topic, self._produce("odradek", self._topic))
 
     def workloads(self, tool: str, number: int) -> Workloads:
-        return {
-            f"produce {self._name}": partial(self._produce, tool, f"{self._topic}-{number}"),
+        topic = f"{self._topic}-{number}"
+        found: Workloads = {
+            f"produce {self._name}": partial(self._trial, tool, topic, self._produce(tool, topic)),
             f"consume {self._name}": partial(self._consume, tool),
         }
-
-    def _produce(self, tool: str, topic: str) -> Found:
-        found = self._store(tool, topic)
-        self._broker.delete_topic(topic)
+        if self._name != "JSON":  # a copy does not look into the values
+            found[f"copy {self._name}"] = partial(
+                self._trial, tool, f"{topic}-copy", *self._copy(tool, f"{topic}-copy")
+            )
         return found
 
-    def _store(self, tool: str, topic: str) -> Found:
-        self._broker.create_topic(topic, self._kind.partitions)
+    def _copy(self, tool: str, topic: str) -> list[list[str]]:
+        if tool == "odradek":
+            return [odradek("copy", self._topic, topic)]
+        return [
+            kcat(_KCAT_CONSUMER, "-C", "-t", self._topic, "-e", "-q", *self._kind.consume.get(tool, [])),
+            kcat(_KCAT_PRODUCER, "-P", "-t", topic, *self._kind.produce.get(tool, [])),
+        ]
+
+    def _produce(self, tool: str, topic: str) -> list[str]:
         command = {
             "odradek": odradek("produce", topic, "--file", str(self._input)),
             "kcat": kcat(_KCAT_PRODUCER, "-P", "-t", topic, "-l", str(self._input)),
         }[tool]
-        found = self._run(command + self._kind.produce.get(tool, []))
+        return command + self._kind.produce.get(tool, [])
+
+    def _trial(self, tool: str, topic: str, *pipeline: list[str]) -> Found:
+        found = self._store(tool, topic, *pipeline)
+        self._broker.delete_topic(topic)
+        return found
+
+    def _store(self, tool: str, topic: str, *pipeline: list[str]) -> Found:
+        self._broker.create_topic(topic, self._kind.partitions)
+        found = self._run(*pipeline)
         with ClusterClient(self._broker.address, "benchmark", CLOCK) as client:
             ends = end_offsets(client, [TopicPartition(topic, each) for each in range(self._kind.partitions)])
         if sum(ends.values()) != self._lines:
@@ -114,9 +132,10 @@ class Bench:
             raise RuntimeError(f"the output of {tool} differs from the input")
         return found
 
-    def _run(self, command: list[str]) -> Found:
+    def _run(self, *pipeline: list[str]) -> Found:
+        *before, last = ([*command, "-b", self._broker.address] for command in pipeline)
         with self._output.open("wb") as out:
-            seconds, peak_mb = timed([*command, "-b", self._broker.address], self._broker.environment(), out)
+            seconds, peak_mb = timed(last, self._broker.environment(), out, piped_from=before)
         return {"lines/s": self._lines / seconds, "MB of memory": peak_mb}
 
 
