@@ -27,6 +27,7 @@ _JOBS = {
     "Write and read records": {
         "produce": ("odradek.cli.records.produce", "Send lines of standard input or of files to a topic."),
         "consume": ("odradek.cli.records.consume", "Print the records of topics."),
+        "copy": ("odradek.cli.records.copy", "Copy records to another topic, in this cluster or another."),
         "get-offsets": ("odradek.cli.records.get_offsets", "Show the earliest or latest offsets, or those at a time."),
         "delete-records": ("odradek.cli.records.delete_records", "Delete records before an offset."),
         "schemas": ("odradek.cli.schemas.command", "List, register, check, delete and copy schemas."),

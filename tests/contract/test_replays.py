@@ -18,7 +18,11 @@ def through_a_pipe(cluster, source, target, *options):
     return produce(cluster, target, "--input", "json", *options, stdin=shown.encode())
 
 
-@pytest.fixture(params=[through_a_pipe])
+def with_copy(cluster, source, target, *options):
+    return commands.run("copy", source, target, "-b", cluster.bootstrap, *options)
+
+
+@pytest.fixture(params=[through_a_pipe, with_copy])
 def replay(request, cluster):
     def replay(source, target, *options):
         done = request.param(cluster, source, target, *options)

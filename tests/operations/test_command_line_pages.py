@@ -1,4 +1,4 @@
-"""The commands of docs/command-line/kcat-and-rpk.md and produce-and-consume.md do what the pages say."""
+"""The commands of the pages in docs/command-line do what the pages say."""
 
 import json
 import os
@@ -84,16 +84,28 @@ def test_the_equivalents_of_kcat_and_rpk(cluster, tmp_path, monkeypatch):
             eventually(lambda: "3600000" in ours("odradek topics describe orders"), "the new retention")
 
 
-def test_produce_and_consume(cluster, tmp_path):
-    page = (ROOT / "docs" / "command-line" / "produce-and-consume.md").read_text(encoding="utf-8")
+def outputs(name, cluster, tmp_path):
+    """The lines that each command of a page prints."""
+    page = (ROOT / "docs" / "command-line" / name).read_text(encoding="utf-8")
     prelude = f'set -o pipefail; odradek() {{ {shlex.quote(sys.executable)} -m odradek "$@"; }}; '
     environment = {**os.environ, **python_environment(), "ODRADEK_BOOTSTRAP_SERVERS": cluster.bootstrap}
-    *_, last, formatted, _, count = (
+    return [
         subprocess.run(
             ["bash", "-c", prelude + line], cwd=tmp_path, env=environment, stdout=subprocess.PIPE, text=True, check=True
         ).stdout.splitlines()
         for line in re.findall(r"^    (.*)$", page, re.MULTILINE)
-    )
+    ]
+
+
+def test_copy(cluster, tmp_path):
+    said = [lines[0].split(" from ")[0] for lines in outputs("copy.md", cluster, tmp_path)[-3:]]
+    assert said == ["Would copy 3 records", "Copied 3 records", "Copied 1 record"]
+    replayed = commands.run("consume", "payments", "-e", "-f", "%k %h\\n", "-b", cluster.bootstrap).out.splitlines()
+    assert sorted(replayed) == [f"{key} error=timeout" for key in ("ann", "bob", "bob", "eve")]
+
+
+def test_produce_and_consume(cluster, tmp_path):
+    *_, last, formatted, _, count = outputs("produce-and-consume.md", cluster, tmp_path)
     assert len(last) == 5
     assert [bool(re.fullmatch(r"\d{4}-[\dT:.-]+Z [012]:\d+ \d+", line)) for line in formatted] == [True] * 100
     assert count == ["100"]

@@ -13,7 +13,7 @@ from odradek.broker.console.records.avro import AvroError, AvroSchema
 from odradek.broker.console.records.budget import DECODED_BYTES
 from odradek.broker.console.records.json_pieces import write_json
 from odradek.broker.console.records.messagepack import MessagePackError, unpack
-from odradek.client.filters.shown_json import shows
+from odradek.client.filters.shown_json import is_in, looks_like_json
 from odradek.network.inputs.json_text import parse_json
 
 AUTO, TEXT, JSON_TEXT, HEX, MESSAGE_PACK, AVRO = "auto", "text", "json", "hex", "msgpack", "avro"
@@ -65,10 +65,8 @@ class Decoder:
         if self.reads_bytes:
             with contextlib.suppress(ValueError, RecursionError):
                 return self._is_in_json(data, text)
-        if text.encode("utf-8", "replace") in data:
-            return True
-        may_be_json = self._form == JSON_TEXT or (self._form == AUTO and data[:1] in (b"{", b"["))
-        return may_be_json and len(data) <= DECODED_BYTES and shows(data.decode("utf-8", "replace"), text)
+        may_be_json = self._form == JSON_TEXT or (self._form == AUTO and looks_like_json(data))
+        return is_in(data, text, may_be_json=may_be_json and len(data) <= DECODED_BYTES)
 
     def json_text(self, data: bytes) -> str | None:
         """The text in which a filter looks for a JSON field; None if it is too large to be turned into objects."""

@@ -53,14 +53,15 @@ _RESET: dict[str, object] = {
     **dict.fromkeys(("earliest", "smallest", "beginning"), True),
     **dict.fromkeys(("latest", "largest", "end"), False),
 }
+_CONSUMER = {
+    "isolation.level": AsOption("--read-committed", {"read_committed": True, "read_uncommitted": False}),
+    # An application's file must not make a command commit offsets for that application's group.
+    "group.id": AsOption("--group", from_file=False),
+}
 OPTIONS = {
     "produce": {**_PRODUCER, "linger.ms": AsOption("--linger-ms")},
-    "consume": {
-        "isolation.level": AsOption("--read-committed", {"read_committed": True, "read_uncommitted": False}),
-        # An application's file must not make a command commit offsets for that application's group.
-        "group.id": AsOption("--group", from_file=False),
-        "auto.offset.reset": AsOption("--from-beginning", _RESET, from_file=False),
-    },
+    "consume": {**_CONSUMER, "auto.offset.reset": AsOption("--from-beginning", _RESET, from_file=False)},
+    "copy": {"compression.type": AsOption("--compression", from_file=False), **_CONSUMER},
     "bench produce": {
         # A file must not override --producer-props.
         **{key: each._replace(from_file=False) for key, each in _PRODUCER.items()},

@@ -9,7 +9,7 @@ import click
 
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.records.bench_loads import ConsumeLoad, ProduceLoad
-from odradek.cli.records.produce import CODECS
+from odradek.cli.records.sender import CODECS
 from odradek.cli.terminal.config_texts import add_config
 from odradek.cli.terminal.option_types import Milliseconds, Seconds
 from odradek.cli.terminal.output import document, line

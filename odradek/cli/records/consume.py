@@ -5,43 +5,36 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import re
 import signal
 import sys
-from itertools import combinations
+from collections.abc import Callable
 from typing import Any
 
 import click
 
 from odradek.cli.connection.client import bootstrap_option, cluster
-from odradek.cli.records.consuming.epoch_members import ConsumerMember
 from odradek.cli.records.consuming.formats import Fields, Format, json_format, literal, parse_format
-from odradek.cli.records.consuming.member import GroupMember
 from odradek.cli.records.consuming.printer import Printer
 from odradek.cli.records.consuming.ranges import Range
 from odradek.cli.records.consuming.receipts import Receipts
-from odradek.cli.records.consuming.session import Session
+from odradek.cli.records.consuming.session import MEMBERS, Session
 from odradek.cli.records.consuming.share_session import ShareSession
 from odradek.cli.records.consuming.subscription import Subscription
-from odradek.cli.records.schema_options import decoders, decoding_options
-from odradek.cli.terminal.option_types import Milliseconds, Offset
+from odradek.cli.records.filter_options import chosen_filter, filter_options, judge
+from odradek.cli.records.range_options import check_range, chosen_range, given_options, range_options
+from odradek.cli.records.schema_options import Decode, decoders, decoding_options
+from odradek.cli.terminal.option_types import Milliseconds
 from odradek.cli.terminal.output import is_for_people, item_text, note, own_form, prefer, warn
 from odradek.cli.terminal.signals import Interrupts
 from odradek.client.errors import CommandError
-from odradek.client.offsets import EARLIEST, LATEST
-from odradek.client.times import timestamp_ms
+from odradek.client.offsets import LATEST
+from odradek.log.records.record import Record
 from odradek.network.inputs.json_text import as_written
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
 
 _AFTER_SIGNAL_MS = 1_000
 """How long the command still waits for the reader of its output."""
-_STARTS = ("from_beginning", "offset", "last", "since")
-_EXCLUSIVE = (
-    *combinations(_STARTS, 2),
-    *(("group", other) for other in ("partition", "last", "since")),
-    *(("format", other) for other in ("print_key", "print_offset")),
-)
 _SET_CONFIG = "set the group config {} with `odradek configs set --group`"
 _NOT_IN_SHARE_GROUPS = {
     "from_beginning": _SET_CONFIG.format("share.auto.offset.reset=earliest"),
@@ -54,34 +47,19 @@ _NOT_IN_SHARE_GROUPS = {
 @click.argument("topics", metavar="TOPIC...", nargs=-1, required=True)
 @bootstrap_option
 @click.option("--regex", "-r", is_flag=True, help="Each TOPIC is a regular expression for whole topic names.")
-@click.option("--partition", "-p", type=click.IntRange(0), help="Read only this partition.")
+@range_options
 @click.option("--group", "-g", "-G", help="Join this consumer group, start at its offsets, and commit what is printed.")
 @click.option(
     "--group-protocol", type=click.Choice(["classic", "consumer", "share"]),
     help="Join --group with the classic protocol, with the consumer protocol (KIP-848), or as a share group (KIP-932), "
     "in which printed records are accepted. Default: classic.",
 )  # fmt: skip
-@click.option("--from-beginning", is_flag=True, help="Start at the earliest record instead of new ones.")
-@click.option("--offset", "-o", type=Offset(0, 2**63 - 1), help="Start at this offset of --partition.")
-@click.option(
-    "--last", type=click.IntRange(1, 2**63 - 1), metavar="N",
-    help="Start with the N newest records of all partitions together.",
-)  # fmt: skip
-@click.option(
-    "--since", metavar="TIME",
-    help="Start at this time: a duration before now (10m), ISO 8601 (UTC without a zone), or milliseconds since 1970.",
-)  # fmt: skip
-@click.option("--until", metavar="TIME", help="Stop before this time. Implies --exit-at-end.")
 @click.option(
     "--exit-at-end", "-e", is_flag=True,
     help="Exit after the records that exist now. The default start is then the earliest record.",
 )  # fmt: skip
-@click.option("--max", "-n", "maximum", type=click.IntRange(1), help="Exit after this many records.")
 @click.option("--timeout-ms", type=Milliseconds(1), help="Exit when no record has arrived for this long.")
-@click.option(
-    "--read-committed/--read-uncommitted", default=None,
-    help="Leave out aborted transactions and stop at an open one, or print all records. Default: --read-committed.",
-)  # fmt: skip
+@filter_options
 @click.option(
     "--format", "-f", metavar="FORMAT",
     help="Print this for each record: %t topic, %p partition, %o offset, %T timestamp, %k key, %s value, "
@@ -94,18 +72,24 @@ _NOT_IN_SHARE_GROUPS = {
 @decoding_options
 @click.option(
     "--on-decode-error", type=click.Choice(["fail", "skip", "raw"]),
-    help="For a record that cannot be decoded: exit, skip it, or print it undecoded. The last two warn. Default: fail.",
+    help="For a record that cannot be decoded or judged: exit, skip it, or print it undecoded. The last two warn. "
+    "Default: fail.",
 )  # fmt: skip
 def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> None:
     """Print the records of the topics, one on each line, until Ctrl-C or one of the options ends it.
+
+    By default, only new records are printed. --until implies --exit-at-end.
 
     The records of a partition are printed in order; those of different partitions are not. Keys and values go to a
     pipe or file unchanged, and to a terminal with control characters escaped.
     """
     check_options(options)
     subscription = Subscription(topics, options["partition"], is_regex=options["regex"])
-    printer = _printer(options, subscription)
-    number = print_records(subscription, bootstrap_server, options, printer)
+    chosen, (decode_key, decode_value) = chosen_filter(options), decoders()
+    if options["on_decode_error"] is not None and not (chosen or decode_key or decode_value):
+        raise CommandError("--on-decode-error needs --schema-registry or --decode, or a filter", exit_code=2)
+    printer = _printer(options, subscription, decode_key, decode_value)
+    number = print_records(subscription, bootstrap_server, options, printer, judge(chosen, decode_key, decode_value))
     if number is not None and number != signal.SIGINT:
         sys.exit(128 + number)
     maximum, has_end = options["maximum"], options["exit_at_end"] or options["until"] is not None
@@ -114,11 +98,16 @@ def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> N
 
 
 def print_records(
-    subscription: Subscription, bootstrap_server: str, options: dict[str, Any], printer: Printer
+    subscription: Subscription,
+    bootstrap_server: str,
+    options: dict[str, Any],
+    printer: Printer,
+    accepts: Callable[[Record], bool] | None = None,
 ) -> int | None:
     """Returns the number of the signal that ended it, if one did. Raises CommandError."""
     clock = SystemClock()
-    wanted = _range(options, clock.wall_ms())
+    wanted = chosen_range(options, clock.wall_ms(), exits_at_end=options["exit_at_end"])
+    printer.walker.select(wanted.first_time, wanted.last_time, accepts)
     interrupts, receipts = Interrupts(), Receipts(printer.pipe, clock)
     with interrupts.caught(), cluster(bootstrap_server) as client:
         group, protocol, timeout_ms = options["group"], options["group_protocol"], options["timeout_ms"]
@@ -126,8 +115,7 @@ def print_records(
         if protocol == "share":
             session = ShareSession(client, clock, subscription, receipts, interrupts, group, printer.room, timeout_ms)
         else:
-            kind = ConsumerMember if protocol == "consumer" else GroupMember
-            member = None if group is None else kind(client, clock, group)
+            member = None if group is None else MEMBERS[protocol or "classic"](client, clock, group)
             session = Session(client, clock, subscription, wanted, receipts, warn, member, timeout_ms)
         with contextlib.closing(session), contextlib.suppress(KeyboardInterrupt):
             with contextlib.suppress(KeyboardInterrupt):
@@ -158,51 +146,25 @@ def _print(session: Session | ShareSession, printer: Printer, receipts: Receipts
             return
         if not printer.wants_more():
             break
-    session.drain()
+    session.drain(receipts)
 
 
 def check_options(options: dict[str, Any]) -> None:
-    given = {name for name, value in options.items() if value is not None and value is not False}
-    if options["read_committed"] is False:
-        given.add("read_uncommitted")
-    if "offset" in given and ("partition" not in given or "from_beginning" in given):
-        raise CommandError("--offset requires --partition and cannot be combined with --from-beginning", exit_code=2)
-    for pair in _EXCLUSIVE:
-        if given.issuperset(pair):
-            raise CommandError("--{} cannot be combined with --{}".format(*pair).replace("_", "-"), exit_code=2)
-    if "group_protocol" in given and "group" not in given:
-        raise CommandError("--group-protocol requires --group", exit_code=2)
+    check_range(options, ("format", "print_key"), ("format", "print_offset"))
+    given = given_options(options) | ({"read_uncommitted"} if options["read_committed"] is False else set())
     for name, advice in _NOT_IN_SHARE_GROUPS.items():
         if options["group_protocol"] == "share" and name in given:
             raise CommandError(f"--{name.replace('_', '-')} does not apply to a share group; {advice}", exit_code=2)
-    for name in ("group", "format"):
-        if options[name] == "":
-            raise CommandError(f"--{name} cannot be empty", exit_code=2)
+    if options["format"] == "":
+        raise CommandError("--format cannot be empty", exit_code=2)
 
 
-def _range(options: dict[str, Any], now_ms: int) -> Range:
-    since, until = (
-        None if options[name] is None else timestamp_ms(options[name], f"--{name}", now_ms)
-        for name in ("since", "until")
-    )
-    for name in ("since", "until"):
-        if re.fullmatch("[1-9][0-9]{0,10}", options[name] or ""):  # probably seconds, a year or a compact date
-            warn(f"--{name} {options[name]} is read as milliseconds since 1970; a date is written as 2026-01-31")
-    if since is not None and until is not None and since > until:
-        raise CommandError("--since is later than --until", exit_code=2)
-    if until is None and options["exit_at_end"]:
-        until = LATEST
-    if since is None:
-        since = EARLIEST if options["from_beginning"] or until is not None else LATEST
-    return Range(since, options["last"], options["offset"], until, int(options["read_committed"] is not False))
-
-
-def _printer(options: dict[str, Any], subscription: Subscription) -> Printer:
+def _printer(
+    options: dict[str, Any], subscription: Subscription, decode_key: Decode | None, decode_value: Decode | None
+) -> Printer:
     out, text, maximum = sys.stdout.buffer, options["format"], options["maximum"]
-    fields = Fields(os.fsencode(options["null_marker"]), out.isatty(), *decoders())
+    fields = Fields(os.fsencode(options["null_marker"]), out.isatty(), decode_key, decode_value)
     undecoded = Fields(fields.null_marker, fields.is_terminal)
-    if options["on_decode_error"] is not None and fields == undecoded:
-        raise CommandError("--on-decode-error needs --schema-registry or --decode", exit_code=2)
     if text is not None:
         prefer(click.get_current_context(), "table")
         if not is_for_people():
@@ -220,8 +182,8 @@ def _printer(options: dict[str, Any], subscription: Subscription) -> Printer:
         out,
         form(fields),
         maximum,
-        is_lenient=options["on_decode_error"] in ("skip", "raw"),
-        raw=form(undecoded, b', "undecoded": true') if options["on_decode_error"] == "raw" else None,
+        on_error=options["on_decode_error"],
+        raw=form(undecoded, b', "undecoded": true'),
         finish=_as_yaml if text is None and own_form() == "yaml" else bytes,
     )
 

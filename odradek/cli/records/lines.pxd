@@ -35,7 +35,7 @@ cdef class Batcher:
     cdef Writer spare
 
     @cython.locals(is_sticky=bint, is_untried=bint, batch=Pending, writer=Writer, start=Py_ssize_t)
-    cpdef int add(self, key, value, tuple headers, int64_t timestamp, number, int64_t partition) except -1
+    cpdef int add(self, key, value, tuple headers, int64_t timestamp, number, int64_t partition, Reader reader=*) except -1
 
 
 @cython.final
@@ -57,27 +57,49 @@ cdef class Part:
     cdef object convert
 
 
-@cython.final
-cdef class Renderer:
+cdef class Walker:
     cdef Reader reader
-    cdef list texts
-    cdef object base_offset, base_timestamp
+    cdef object first_time, last_time, accepts, base_offset, base_timestamp
     cdef bint has_deltas
-    cdef Py_ssize_t size
+    cdef int64_t first_delta, last_delta
     cdef readonly int64_t count, done
 
     cpdef int begin(self, Reader reader, offset, timestamp, bint has_deltas) except -1
 
-    @cython.locals(reader=Reader)
-    cpdef bint render(self, list parts, int64_t first, int64_t end, int64_t maximum) except -1
+    @cython.locals(reader=Reader, is_in_time=bint)
+    cpdef bint walk(self, int64_t first, int64_t end, int64_t maximum) except -1
 
-    @cython.locals(texts=list, before=Py_ssize_t, part=Part, text=bytes)
-    cpdef int add(self, list parts) except -1
-
+    cpdef int add(self) except -1
     cpdef int skip(self) except -1
     cpdef bint is_full(self) except -1
     cpdef object offset(self)
-    cdef object _timestamp(self)
+    cdef int64_t timestamp_delta(self) noexcept
+    cdef object timestamp(self)
+
+    @cython.locals(reader=Reader)
+    cdef object record(self)
+
+
+cdef class Forwarder(Walker):
+    cdef Batcher batcher
+    cdef public int64_t partition
+    cdef public object shift
+    cdef readonly object oldest
+
+    cpdef int add(self) except -1
+
+
+cdef class Renderer(Walker):
+    cdef public list parts
+    cdef list texts
+    cdef Py_ssize_t size
+
+    cpdef int add(self) except -1
+
+    @cython.locals(texts=list, before=Py_ssize_t, part=Part, text=bytes)
+    cpdef int render(self, list parts) except -1
+
+    cpdef bint is_full(self) except -1
 
     @cython.locals(reader=Reader)
     cdef bytes _text(self, Part part)

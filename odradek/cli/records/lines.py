@@ -1,10 +1,11 @@
-"""The loops of ``odradek produce`` and ``odradek consume``: lines become records, and records become lines.
+"""The loops of ``odradek produce``, ``consume`` and ``copy``: lines become records, and records lines or batches.
 
 Cython compiles this file with the types of `lines.pxd`.
 """
 
 from __future__ import annotations
 
+import math
 from base64 import b64encode
 from json.encoder import encode_basestring
 from os import fsdecode
@@ -27,6 +28,7 @@ _BUFFERED_BYTES = 8 * 1024 * 1024
 _DELTA_BYTES = 12
 """A record is at most this much larger in a batch than alone."""
 _TEXT_BYTES = 256 * 1024
+_LEAST, _MOST = -(2**63), 2**63 - 1
 
 _KINDS = ("text", "key", "value", "headers", "offset", "timestamp", "record")
 _TEXT, _KEY, _VALUE, _HEADERS, _OFFSET, _TIMESTAMP = range(6)
@@ -99,9 +101,19 @@ class Batcher:
         self.spare: Writer | None = None
 
     def add(
-        self, key: bytes | None, value: bytes | None, headers: Headers, timestamp: int, number: int, partition: int
+        self,
+        key: bytes | None,
+        value: bytes | None,
+        headers: Headers,
+        timestamp: int,
+        number: int,
+        partition: int,
+        reader: Reader | None = None,
     ) -> None:
-        """Add a record, after sending what has to make room for it. The partition -1 is chosen here."""
+        """Add a record, after sending what has to make room for it. The partition -1 is chosen here.
+
+        With a `reader`, the key, value and headers are copied from its current record.
+        """
         if partition < 0 and key is not None and not self.is_fixed:
             if not self.uses_crc32:
                 partition = (murmur2(key, 0, len(key)) & 0x7FFFFFFF) % self.partitions
@@ -117,7 +129,10 @@ class Batcher:
                 self.spare = None
             writer = batch.writer
             start = writer.size
-            writer.put_record(timestamp - batch.base_timestamp, len(batch.numbers), key, value, headers)
+            if reader is None:
+                writer.put_record(timestamp - batch.base_timestamp, len(batch.numbers), key, value, headers)
+            else:
+                writer.copy_record(reader, timestamp - batch.base_timestamp, len(batch.numbers))
             is_untried = writer.size - start > self.known_to_fit + _DELTA_BYTES
             if (is_untried or self.buffered > _BUFFERED_BYTES) and self.pending:
                 writer.size = start
@@ -191,13 +206,19 @@ class Part:
         self.convert = convert
 
 
-class Renderer:
-    """Turns the records of one batch after another into `texts`. `count` is the number of all so far."""
+class Walker:
+    """Goes through the records of one batch after another, and counts those that it selects. Subclasses `add` them."""
 
     def __init__(self) -> None:
         self.reader = Reader(b"")
-        self.texts: list[bytes] = []
-        self.size = self.count = 0
+        self.count = 0
+        self.select(None, None, None)
+
+    def select(self, first_time: int | None, last_time: int | None, accepts: Callable[[Record], bool] | None) -> None:
+        """Take only records with timestamps from the first to the last time, which `accepts` accepts."""
+        self.first_time = -math.inf if first_time is None else first_time
+        self.last_time = math.inf if last_time is None else last_time
+        self.accepts = accepts
 
     def begin(self, reader: Reader, offset: int, timestamp: int, has_deltas: bool) -> None:
         """Turn to other records, with their base offset and timestamp. Without deltas, all have that timestamp."""
@@ -205,25 +226,96 @@ class Renderer:
         self.base_offset = offset
         self.base_timestamp = timestamp
         self.has_deltas = has_deltas
+        self.first_delta = _within_int64(self.first_time - timestamp)
+        self.last_delta = _within_int64(self.last_time - timestamp)
         self.done = 0
-        """The offset delta after the last record that was rendered or skipped."""
+        """The offset delta after the last record that was added or skipped."""
 
-    def render(self, parts: list[Part], first: int, end: int, maximum: int) -> bool:
-        """Add the records with offset deltas from `first` up to `end`. Returns whether the batch has ended.
+    def walk(self, first: int, end: int, maximum: int) -> bool:
+        """Add the selected records with offset deltas from `first` up to `end`. Returns whether the batch has ended.
 
-        It stops earlier when `count` is `maximum`, or it `is_full`. Raises InvalidRecordError, and what a
-        part raises, in which case the record has left no text, and `add` or `skip` may deal with it.
+        It stops earlier when `count` is `maximum`, or it `is_full`. Raises InvalidRecordError, and what `accepts` or
+        `add` raises, in which case the record has left no trace, and may still be added or skipped.
         """
         reader = self.reader
         while self.count != maximum and not self.is_full():
             if not reader.next():
                 return True
             if first <= reader.offset_delta < end:
-                self.add(parts)
+                is_in_time = self.first_delta <= self.timestamp_delta() <= self.last_delta
+                if is_in_time and (self.accepts is None or self.accepts(self.record())):
+                    self.add()
+                else:
+                    self.skip()
         return False
 
-    def add(self, parts: list[Part]) -> None:
+    def add(self) -> None:
         """Add the current record."""
+        self.count += 1
+        self.skip()
+
+    def skip(self) -> None:
+        self.done = self.reader.offset_delta + 1
+
+    def is_full(self) -> bool:
+        return False
+
+    def offset(self) -> int:
+        """The offset of the current record."""
+        return self.base_offset + self.reader.offset_delta
+
+    def timestamp_delta(self) -> int:
+        return self.reader.timestamp_delta if self.has_deltas else 0
+
+    def timestamp(self) -> int:
+        return self.base_timestamp + self.timestamp_delta()
+
+    def record(self) -> Record:
+        reader = self.reader
+        return Record(self.offset(), self.timestamp(), reader.key(), reader.value(), reader.headers())
+
+
+def _within_int64(number: float) -> int:
+    return int(max(_LEAST, min(number, _MOST)))
+
+
+class Forwarder(Walker):
+    """Adds records to a batcher, if it has one: to `partition`, or for -1 by their keys.
+
+    A record's number is its offset plus `shift`. `oldest` is the lowest timestamp so far, among records that have one.
+    """
+
+    def __init__(self, batcher: Batcher | None) -> None:
+        Walker.__init__(self)
+        self.batcher = batcher
+        self.partition = -1
+        self.shift = 0
+        self.oldest: int | None = None
+
+    def add(self) -> None:
+        timestamp = self.timestamp()
+        if self.batcher is not None:
+            key = self.reader.key() if self.partition < 0 else None
+            self.batcher.add(key, None, (), timestamp, self.offset() + self.shift, self.partition, self.reader)
+        if (self.oldest is None or timestamp < self.oldest) and timestamp >= 0:
+            self.oldest = timestamp
+        Walker.add(self)
+
+
+class Renderer(Walker):
+    """Turns records into `texts`, by its `parts`."""
+
+    def __init__(self) -> None:
+        Walker.__init__(self)
+        self.parts: list[Part] = []
+        self.texts: list[bytes] = []
+        self.size = 0
+
+    def add(self) -> None:
+        self.render(self.parts)
+
+    def render(self, parts: list[Part]) -> None:
+        """Add the current record with these parts."""
         texts = self.texts
         before = len(texts)
         try:
@@ -234,15 +326,7 @@ class Renderer:
         except BaseException:
             del texts[before:]
             raise
-        self.count += 1
-        self.skip()
-
-    def skip(self) -> None:
-        self.done = self.reader.offset_delta + 1
-
-    def offset(self) -> int:
-        """Of the current record."""
-        return self.base_offset + self.reader.offset_delta
+        Walker.add(self)
 
     def is_full(self) -> bool:
         """Whether it is time to `take` the texts."""
@@ -253,9 +337,6 @@ class Renderer:
         self.texts = []
         self.size = 0
         return text
-
-    def _timestamp(self) -> int:
-        return self.base_timestamp + self.reader.timestamp_delta if self.has_deltas else self.base_timestamp
 
     def _text(self, part: Part) -> bytes:
         reader = self.reader
@@ -269,11 +350,11 @@ class Renderer:
         elif part.kind == _OFFSET:
             return str(self.offset()).encode()
         elif part.kind == _TIMESTAMP:
-            found = self._timestamp()
+            found = self.timestamp()
             if part.convert is None:
                 return str(found).encode()
         else:
-            found = Record(self.offset(), self._timestamp(), reader.key(), reader.value(), reader.headers())
+            found = self.record()
         if found is None:
             return part.text
         text: bytes = found if part.convert is None else part.convert(found)

@@ -8,8 +8,7 @@ import shlex
 import signal
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from datetime import UTC, datetime
-from functools import cached_property, partial
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
@@ -21,28 +20,19 @@ from odradek.cli.records.json_values import JsonValues, check_json_lines
 from odradek.cli.records.lines import Intake, TextFormat
 from odradek.cli.records.produce_input import BadLine, Encode, LineReader, LongLine, encoded, parse_json
 from odradek.cli.records.schema_options import Encoder, encoders, encoding_options, has_schema
-from odradek.cli.records.sender import Sender, partitioner_option
+from odradek.cli.records.sender import CODECS, Sender, partitioner_option
+from odradek.cli.records.timestamp_check import TimestampCheck
 from odradek.cli.terminal.option_types import Milliseconds
 from odradek.cli.terminal.output import is_for_people, say, warn
 from odradek.cli.terminal.signals import Interrupts
-from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, describe_configs
 from odradek.client.errors import CommandError
 from odradek.client.times import timestamp_ms
 from odradek.log.records.compression.codecs import codec_named
-from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
 
-CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 _SIGNAL_CHECK_MS = 100
 _T = TypeVar("_T")
-
-
-_UNITS = (("seconds", 10**8, 10**11), ("microseconds", 10**14, 10**17), ("nanoseconds", 10**17, 2**63))
-"""Each range begins in 1973 in its own unit. In milliseconds, it ends before 1974 or begins after the year 5000."""
-_KEYS = ["retention.ms", "cleanup.policy", "message.timestamp.type"]
-_TIMEOUT_MS = 3_000
 
 
 class _Command(click.Command):
@@ -153,11 +143,11 @@ def command(
         with cluster(bootstrap_server) as client:
             required = -1 if acks == "all" else int(acks)
             sender = Sender(client, topic, partition, codec_named(compression), required, partitioner)
-            feed.run(sender, files, _TimestampCheck(client, topic))
+            feed.run(sender, files, TimestampCheck(client, topic))
     except CommandError as error:
         if sender is None:
             raise
-        raise feed.stopped(error, topic, sender, is_acknowledged=acks != "0") from None
+        raise feed.stopped(error, topic, sender) from None
     if is_for_people():
         click.echo(f"Produced {counted(sender.sent, 'record')} to {topic}.", err=True)
     else:
@@ -227,11 +217,11 @@ class _Feed:
         """Each with the number of the line before its first."""
         self._interrupts = Interrupts()
         """The first signal ends the input. A second one gives up on what is not acknowledged yet."""
-        self._timestamps: _TimestampCheck | None = None
+        self._timestamps: TimestampCheck | None = None
         """None after its warning."""
         self._has_warned_of_returns = False
 
-    def run(self, sender: Sender, files: tuple[Path, ...], timestamps: _TimestampCheck | None = None) -> None:
+    def run(self, sender: Sender, files: tuple[Path, ...], timestamps: TimestampCheck | None = None) -> None:
         """Send all of the input. Raises CommandError after sending what came before a bad line or a signal."""
         self._timestamps = timestamps
         if self._timestamp is not None:
@@ -249,19 +239,12 @@ class _Feed:
         if (number := self._interrupts.number) is not None:
             raise CommandError(f"received {signal.Signals(number).name}", exit_code=128 + number)
 
-    def stopped(self, error: CommandError, topic: str, sender: Sender, *, is_acknowledged: bool) -> CommandError:
+    def stopped(self, error: CommandError, topic: str, sender: Sender) -> CommandError:
         """The error, with what was stored before it."""
         number = sender.first_unsent or self._intake.number + 1
-        text = (
-            f"{error}; {counted(sender.sent, 'record')} {'was' if sender.sent == 1 else 'were'} "
-            f"{'stored' if is_acknowledged else 'sent'}"
-        )
-        text += f" and {sender.uncertain} more may have been" if sender.uncertain else ""
-        text += f"; stopped at {self._place(number)}"
-        text += ", but some later lines were stored too" if sender.last_sent > number else ""
         if not is_for_people():
             say("", topic=topic, records=sender.sent, uncertain=sender.uncertain, stopped_at=self._place(number))
-        return CommandError(text, error.exit_code)
+        return CommandError(f"{error}; {sender.outcome(self._place(number), 'lines')}", error.exit_code)
 
     def _check_timestamp(self, now_ms: int, timestamp: int, number: int | None) -> bool:
         """Returns whether later ones are to be checked too."""
@@ -370,36 +353,3 @@ def _progress(path: Path, size: int) -> Iterator[Callable[[int], None]]:
 
     with ByteProgress(escape(ascii(path.name)[1:-1]), size) as bar:
         yield bar.show
-
-
-class _TimestampCheck:
-    """Judges the timestamps that a user gives for one topic. The topic's configs are read when first needed."""
-
-    def __init__(self, client: ClusterClient, topic: str) -> None:
-        self._client = client
-        self._topic = topic
-
-    def doubt(self, timestamp: int, now_ms: int) -> str | None:
-        """The text that completes "the timestamp N ...", or None if the timestamp is plausible."""
-        unit = next((name for name, low, high in _UNITS if low <= timestamp < high), None)
-        is_expired = 0 <= timestamp < now_ms and self._retention_ms is not None
-        is_expired = is_expired and now_ms - timestamp > (self._retention_ms or 0)
-        reasons = [] if unit is None else [f"looks like {unit}, but is read as milliseconds since 1970"]
-        if is_expired:
-            reasons.append(
-                f"is {datetime.fromtimestamp(timestamp // 1000, UTC):%Y-%m-%dT%H:%M:%SZ}, which is past the retention "
-                f"of topic {self._topic} (retention.ms={self._retention_ms}), so the next retention check may delete "
-                "the record"
-            )
-        return "; it ".join(reasons) or None
-
-    @cached_property
-    def _retention_ms(self) -> int | None:
-        """None if records do not expire by their own timestamps, or the configs may not or cannot be read."""
-        configs: dict[str, str] = {}
-        with contextlib.suppress(OSError, ApiError):
-            (result,) = describe_configs(self._client, TOPIC_RESOURCE, [self._topic], _KEYS, _TIMEOUT_MS)
-            chosen = (it for it in result.configs if (it.name, it.config_source) != ("retention.ms", DEFAULT_CONFIG))
-            configs = {each.name: each.value for each in chosen if each.value is not None}
-        retention, policy, kind = (configs.get(key, "") for key in _KEYS)
-        return int(retention) if retention.isdecimal() and "delete" in policy and kind != "LogAppendTime" else None

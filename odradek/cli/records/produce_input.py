@@ -40,7 +40,7 @@ Encode = Callable[[object], bytes]
 """Encodes a JSON value with a schema. Raises `BadLine`."""
 
 
-class SourcePartition(NamedTuple):
+class CountedPartition(NamedTuple):
     """A line's partition, and the number of partitions of the topic that the record was read from."""
 
     number: object
@@ -199,7 +199,7 @@ def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Enco
     if count is not None and (type(count) is not int or count < 1):
         raise BadLine("has a partition_count that is not an integer from 1 on")
     if count is not None and partition is not None:
-        partition = SourcePartition(partition, count)
+        partition = CountedPartition(partition, count)
     return key, value, headers, timestamp, partition
 
 
@@ -250,7 +250,7 @@ def kept_partition(field: object, count: int) -> int:
 
     Raises `BadLine`.
     """
-    if isinstance(field, SourcePartition):
+    if isinstance(field, CountedPartition):
         return kept_partition(field.number, count) if field.out_of == count else -1
     if type(field) is not int or field < 0:
         raise BadLine("has a partition that is not an integer from 0 on; correct it, or add --ignore-partition")

@@ -1,4 +1,4 @@
-"""The producer of ``odradek produce``: idempotent, and able to say which records were stored."""
+"""The producer of ``odradek produce`` and ``copy``: idempotent, and able to say which records were stored."""
 
 from __future__ import annotations
 
@@ -22,6 +22,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.chance import SystemChance
 from odradek.timer.plurals import counted
 
+CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 MAX_BATCH_BYTES = 512 * 1024
 CREATION_TIMEOUT_MS = 10_000
 
@@ -63,7 +64,8 @@ class Sender:
     def __init__(
         self, client: ClusterClient, topic: str, partition: int | None, codec: int, acks: int, partitioner: str = "java"
     ) -> None:
-        self._codec = codec
+        self.codec = codec
+        self._acks = acks
         self._clock = client.clock
         count = partitions_of(client, topic)
         if partition is not None and partition >= count:
@@ -94,6 +96,15 @@ class Sender:
         numbers = [each.numbers[0] for each in self.batcher.pending.values()]
         return min(numbers + [each.numbers[0] for each in self._sending], default=None)
 
+    def outcome(self, place: str | None, items: str = "records") -> str:
+        """Says what was stored before a failure. `place` is that of the first of the `items` that was not."""
+        text = f"{counted(self.sent, 'record')} {'was' if self.sent == 1 else 'were'} "
+        text += "stored" if self._acks else "sent"
+        text += f" and {self.uncertain} more may have been" if self.uncertain else ""
+        text += "" if place is None else f"; stopped at {place}"
+        has_gap = self.first_unsent is not None and self.last_sent > self.first_unsent
+        return text + (f", but some later {items} were stored too" if has_gap else "")
+
     def flush(self) -> None:
         """Send everything that is buffered, the oldest first, and wait until it is acknowledged."""
         for partition in list(self.batcher.pending):
@@ -107,11 +118,11 @@ class Sender:
 
     def _send(self, partition: int) -> None:
         pending = self.batcher.pending[partition]
-        numbers, size, data = pending.numbers, pending.writer.size, packed(pending.writer.view(), self._codec)
+        numbers, size, data = pending.numbers, pending.writer.size, packed(pending.writer.view(), self.codec)
         times = pending.base_timestamp, pending.max_timestamp
         self._wait()
         self._target, self._sent_ms = (self._target[0], partition), self._clock.monotonic_ms()
-        self._sending = [_Lines(data, len(numbers), self._codec, *times, numbers, size, self._split)]
+        self._sending = [_Lines(data, len(numbers), self.codec, *times, numbers, size, self._split)]
         self.batcher.remove(partition)
         with self._attempt():
             self._producer.send(self._target, self._sending[:])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from types import TracebackType
+from typing import Self
 
 import click
 from rich.console import Console
@@ -13,6 +14,7 @@ from rich.progress import (
     DownloadColumn,
     Progress,
     ProgressColumn,
+    TaskProgressColumn,
     TextColumn,
     TimeRemainingColumn,
     TransferSpeedColumn,
@@ -43,10 +45,10 @@ class ByteProgress:
         self._shown = -1
         self._bar: Progress | None = None
         if sys.stderr.isatty():
-            self._bar = byte_bar(TextColumn("{task.description}"))
+            self._bar = self._new_bar(TextColumn("{task.description}"))
             self._task = self._bar.add_task(what, total=self._total)
 
-    def __enter__(self) -> ByteProgress:
+    def __enter__(self) -> Self:
         if self._bar is not None:
             self._bar.start()
         return self
@@ -65,4 +67,24 @@ class ByteProgress:
         step = done * _LINES // max(1, self._total)
         if step > self._shown:
             self._shown = step
-            click.echo(f"{self._what}: {decimal(done)} of {decimal(self._total)}", err=True)
+            click.echo(f"{self._what}: {self._text(done)}", err=True)
+
+    def _new_bar(self, title: ProgressColumn) -> Progress:
+        return byte_bar(title)
+
+    def _text(self, done: int) -> str:
+        return f"{decimal(done)} of {decimal(self._total)}"
+
+
+class PercentProgress(ByteProgress):
+    """Shows a percentage in the same way."""
+
+    def __init__(self, what: str) -> None:
+        super().__init__(what, 100)
+
+    def _new_bar(self, title: ProgressColumn) -> Progress:
+        columns = title, BarColumn(), TaskProgressColumn(), TimeRemainingColumn()
+        return Progress(*columns, console=Console(stderr=True), transient=True)
+
+    def _text(self, done: int) -> str:
+        return f"{done}%"

@@ -11,6 +11,16 @@ _INDENTATION = re.compile(r"(?:^|(?<=[,{\[]))\s+|(?<!\s)\s++(?=[}\]])")
 _WORD = re.compile(r"[^\s{}\[\]:,]+")
 
 
+def looks_like_json(data: bytes) -> bool:
+    """Whether data of an unknown format is shown as JSON, if it is valid."""
+    return data[:1] in (b"{", b"[")
+
+
+def is_in(data: bytes, wanted: str, *, may_be_json: bool) -> bool:
+    """Whether `wanted` is in the data as it is stored, or as its JSON is shown."""
+    return wanted.encode("utf-8", "replace") in data or (may_be_json and shows(data.decode("utf-8", "replace"), wanted))
+
+
 def shows(text: str, wanted: str) -> bool:
     """Whether `wanted` is in the JSON text as it is written, listed or opened. Lines may be joined by spaces."""
     if wanted in text:

@@ -60,7 +60,12 @@ class Fields(NamedTuple):
 def _decoded(field: Callable[[Record], bytes | None], decode: Decode, null: bytes, record: Record) -> bytes:
     if (data := field(record)) is None:
         return null
-    return escaped_json(exact_json(decode(data, record.headers), _ENCODER)).encode(errors="backslashreplace")
+    return escaped_json(decoded_text(decode, data, record.headers)).encode(errors="backslashreplace")
+
+
+def decoded_text(decode: Decode, data: bytes, headers: Sequence[Header]) -> str:
+    """A key or value as JSON text. Raises CommandError."""
+    return exact_json(decode(data, headers), _ENCODER)
 
 
 def json_format(fields: Fields, partition_counts: Mapping[str, int] | None = None, more: bytes = b"") -> Format:

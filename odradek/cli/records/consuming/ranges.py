@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from operator import itemgetter
 
 from odradek.cli.records.consuming.fetcher import Fetcher
+from odradek.client.batches import Fetched
 from odradek.client.cures import describe, out_of_range
 from odradek.client.errors import CommandError
 from odradek.client.groups.offsets import list_offsets
@@ -38,6 +39,20 @@ class Range:
     until: int | None = None
     isolation_level: int = 1
 
+    @property
+    def first_time(self) -> int | None:
+        """The lowest timestamp of a record in the range."""
+        return self.since if self.since >= 0 else None
+
+    @property
+    def end_time(self) -> int | None:
+        """The lowest timestamp that is too late."""
+        return None if self.until is None or self.until < 0 else self.until
+
+    @property
+    def last_time(self) -> int | None:
+        return None if self.end_time is None else self.end_time - 1
+
 
 class OffsetFinder:
     """Resolves a `Range`. Every method raises CommandError for a partition that stays offline."""
@@ -50,15 +65,27 @@ class OffsetFinder:
         """The first offsets of those that `stops` has put before the wanted end."""
 
     def stops(self, partitions: Collection[TopicPartition]) -> Offsets:
-        """The first offset not to print; empty if the partitions are followed."""
-        if (until := self._wanted.until) is None:
+        """The first offset not to read; empty if the partitions are followed."""
+        if self._wanted.until is None:
             return {}
-        stops = self._list(partitions, LATEST, 0) if until == LATEST else self.at(partitions, until)
+        stops = self._list(partitions, LATEST, 0)
         if self._wanted.isolation_level:  # asked after the stops, so a lower offset is not just an older one
             held = {each: at for each, at in self.at(partitions, LATEST).items() if at < stops[each]}
             self.open_transactions |= held
             stops |= held
+        if self._wanted.last is not None and self._wanted.end_time is not None:
+            stops |= self._ends_of_time(self._wanted.end_time, stops)
         return stops
+
+    def _ends_of_time(self, until: int, stops: Offsets) -> Offsets:
+        """The offsets from which all records are too late, so that the walk back for `last` can begin there."""
+        starts = {each: at for each, at in self.at(stops, until).items() if at < stops[each]}
+        fetcher = Fetcher(self._client, self._clock, self._wanted.isolation_level, 0, until)
+        deque(self._fetched(fetcher, starts, stops), 0)
+        for partition, overrun in fetcher.overruns.items():
+            if overrun.has_ended:
+                self.open_transactions.pop(partition, None)
+        return {each: overrun.run_start for each, overrun in fetcher.overruns.items() if overrun.run_start is not None}
 
     def starts(self, partitions: Collection[TopicPartition], stops: Offsets) -> Offsets:
         if self._wanted.last is not None:
@@ -115,10 +142,13 @@ class OffsetFinder:
             end, span = (held[0][1], window) if len(held) == window else (start, span * 2)
 
     def _read(self, partition: TopicPartition, position: int, end: int) -> Iterator[Record]:
-        fetcher = Fetcher(self._client, self._clock, self._wanted.isolation_level, 0)
-        for results in fetcher.read_all({partition: position}, {partition: end}):
-            for found in results:
-                for batch in found.batches:
-                    yield from found.records(batch)
+        fetcher, until = Fetcher(self._client, self._clock, self._wanted.isolation_level, 0), self._wanted.end_time
+        for found in self._fetched(fetcher, {partition: position}, {partition: end}):
+            for batch in found.batches:
+                yield from (each for each in found.records(batch) if until is None or each.timestamp < until)
+
+    def _fetched(self, fetcher: Fetcher, starts: Offsets, stops: Offsets) -> Iterator[Fetched]:
+        for results in fetcher.read_all(starts, stops):
+            yield from results
             if fetcher.is_caught_up and not maybe_remote(self._client, self._clock, fetcher.positions):
                 return

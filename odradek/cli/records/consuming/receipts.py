@@ -11,7 +11,7 @@ from typing import BinaryIO, NamedTuple
 
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
-from odradek.platform.streams import unread_bytes
+from odradek.platform.streams import COUNTS_UNREAD_BYTES, unread_bytes
 from odradek.timer.clock import Clock
 
 GRACE_MS = 250
@@ -24,48 +24,64 @@ _CHECK_MS = 10
 
 
 class Pipe:
-    """Follows the reader of the output. Without a pipe, or without `poll`, what is written counts as taken.
+    """Follows the reader of a pipe or socket. With another output, or without `poll`, what is written counts as taken.
 
     Bytes that have left the pipe are not taken yet: `head` reads a whole block, and drops most of it. They are taken
-    once the reader has come back for more.
+    once the reader has come back for more, or has stayed for `GRACE_MS`. Output that `is_complete` is taken when read.
     """
 
     def __init__(self, out: BinaryIO) -> None:
         self._out = out
         self._poller = _poller(out)
         self._is_closed = False
+        self._has_lost_bytes = False
+        """Whether a write has failed, or a socket has dropped what was not read."""
+        self._sees_reads = COUNTS_UNREAD_BYTES
+        """False until the system has reported unread bytes, for which one that cannot count them says 0."""
+        self.is_complete = False
+        """Whether all the records that the user has asked for by their number are written."""
         self.written = self.read = self._taken = self._read_ms = 0
 
     def close(self) -> None:
         """A write has failed."""
-        self._is_closed = True
+        self._is_closed = self._has_lost_bytes = True
 
     def is_closed(self) -> bool:
         """Whether the reader has exited, also while there is nothing to write."""
-        self._is_closed = self._is_closed or (self._poller is not None and bool(self._poller.poll(0)))
+        if not self._is_closed and self._poller is not None:
+            for descriptor, events in self._poller.poll(0):
+                self._is_closed = True
+                self._has_lost_bytes = bool(events & select.POLLERR) and stat.S_ISSOCK(os.fstat(descriptor).st_mode)
         return self._is_closed
 
     def taken(self, now_ms: int) -> int:
         """How many of the written bytes the reader has used."""
         if self._poller is None:
             return self.written
-        if not self.is_closed():
-            read = self.written - unread_bytes(self._out)
-            if read > self.read:
-                self._taken, self.read, self._read_ms = self.read, read, now_ms
-            elif read == self.written and now_ms - self._read_ms >= GRACE_MS:
-                self._taken = read
+        if self._has_lost_bytes:
+            return self._taken
+        unread = unread_bytes(self._out)  # before `is_closed`, since a reader's exit can empty the pipe
+        is_closed, read = self.is_closed(), self.written - unread
+        self._sees_reads = self._sees_reads or unread > 0
+        has_stayed = now_ms - self._read_ms >= GRACE_MS
+        if self.is_complete and not unread and not self._has_lost_bytes:
+            self._taken = self.read = read
+        elif not is_closed and read > self.read and (self._sees_reads or has_stayed):
+            self._taken, self.read, self._read_ms = self.read, read, now_ms
+        elif not is_closed and self.read == self.written and has_stayed:
+            self._taken = self.written
         return self._taken
 
 
 def _poller(out: BinaryIO) -> select.poll | None:
     try:
-        if not hasattr(select, "poll") or not stat.S_ISFIFO(os.fstat(out.fileno()).st_mode):
-            return None
+        mode = os.fstat(out.fileno()).st_mode
     except (OSError, ValueError):  # a stream in memory
         return None
+    if not hasattr(select, "poll") or not (stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode)):
+        return None
     poller = select.poll()
-    poller.register(out.fileno(), select.POLLERR)
+    poller.register(out.fileno(), select.POLLERR | select.POLLHUP)  # macOS reports only what is asked for
     return poller
 
 
@@ -109,6 +125,10 @@ class Receipts:
         ):
             found.append(self._waiting.popleft())
         return found
+
+    def delivered(self) -> dict[TopicPartition, int]:
+        """Remove the ranges that are taken, and return their ends."""
+        return {each.partition: each.end for each in self.take()}
 
     def is_settled(self) -> bool:
         """Whether waiting changes nothing, because the reader has taken everything or has exited."""

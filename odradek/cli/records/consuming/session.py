@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
+from typing import Protocol
 
 from odradek.cli.records.consuming.epoch_members import ConsumerMember
 from odradek.cli.records.consuming.fetcher import Fetcher
 from odradek.cli.records.consuming.member import GroupMember
+from odradek.cli.records.consuming.onlooker import Onlooker
 from odradek.cli.records.consuming.ranges import OffsetFinder, Offsets, Range
 from odradek.cli.records.consuming.receipts import Receipts
 from odradek.cli.records.consuming.subscription import Leaders, Subscription
@@ -24,6 +26,23 @@ METADATA_INTERVAL_MS = 5_000
 COMMIT_INTERVAL_MS = 1_000
 _POLL_MS = 200
 
+Member = GroupMember | ConsumerMember | Onlooker
+MEMBERS: dict[str, Callable[[ClusterClient, Clock, str], Member]] = {"classic": GroupMember, "consumer": ConsumerMember}
+"""The class of a member, by its group's protocol."""
+
+
+class Deliveries(Protocol):
+    """Knows which of the fetched records have reached their destination, so that a group may pass them."""
+
+    def delivered(self) -> Offsets:
+        """For the partitions that have advanced, the offset before which all records have arrived."""
+
+    def forget(self, partitions: Collection[TopicPartition]) -> None:
+        """Drop what is known of partitions that are lost, or read from another offset."""
+
+    def hand_over(self) -> None:
+        """Wait for the records that are on their way."""
+
 
 class Session:
     """Reads the subscribed partitions, or with a `member` those that its group assigns. `start` it, then `close` it."""
@@ -34,26 +53,29 @@ class Session:
         clock: Clock,
         subscription: Subscription,
         wanted: Range,
-        receipts: Receipts,
+        deliveries: Deliveries,
         warn: Callable[[str], None],
-        member: GroupMember | ConsumerMember | None = None,
+        member: Member | None = None,
         idle_timeout_ms: int | None = None,
     ) -> None:
         self._client = client
         self._clock = clock
         self._subscription = subscription
-        self._receipts = receipts
+        self._deliveries = deliveries
         self._warn = warn
         self._member = member
         self.idle_timeout_ms = idle_timeout_ms
         self._is_following = wanted.until is None
         self._finder = OffsetFinder(client, clock, wanted)
-        self._fetcher = Fetcher(client, clock, wanted.isolation_level, min(MAX_WAIT_MS, idle_timeout_ms or MAX_WAIT_MS))
+        wait_ms = min(MAX_WAIT_MS, idle_timeout_ms or MAX_WAIT_MS)
+        self._fetcher = Fetcher(client, clock, wanted.isolation_level, wait_ms, wanted.end_time)
+        self._stops: Offsets = {}
+        """Those of the start, so that a rebalance does not move the end."""
         self._leaders: Leaders = {}
         self._initial: set[TopicPartition] = set()
         """The partitions that existed at the start. All records of a later one are new."""
         self._delivered: Offsets = {}
-        """For each assigned partition, the offset after the last record that the reader of the output has taken."""
+        """For each assigned partition, the offset after the last record that has reached its destination."""
         self._committed: Offsets = {}
         self._held = Lasting[tuple[TopicPartition, int]](clock.monotonic_ms, LASTING_MS)
         self._told: Offsets = {}
@@ -71,6 +93,7 @@ class Session:
                 raise CommandError(f"{text}; `odradek topics list` shows the topics")
             self._warn(f"{text} yet")
         self._initial = set(self._leaders)
+        self._stops = self._finder.stops(self._leaders)
         if self._member is None:
             self._assign(self._leaders)
 
@@ -80,7 +103,9 @@ class Session:
         while is_wanted():
             self._maintain()
             if not (self._is_following or self._fetcher.positions):
-                self._warn_of(self._finder.open_transactions)
+                ended = {each for each, overrun in self._fetcher.overruns.items() if overrun.has_ended}
+                held = self._finder.open_transactions
+                self._warn_of({each: held[each] for each in held.keys() & self._delivered.keys() - ended})
                 return
             for found in self._fetcher.poll(_POLL_MS):
                 yield found
@@ -97,13 +122,17 @@ class Session:
             self._warn(stop_notice(new, "--read-uncommitted"))
             self._told |= new
 
-    def _take_receipts(self) -> None:
-        """What the reader of the output has taken may be committed."""
-        self._delivered.update((each.partition, each.end) for each in self._receipts.take())
+    def offsets_left(self) -> int:
+        """How many offsets are still to be fetched, at most."""
+        return self._fetcher.offsets_left()
 
-    def drain(self) -> None:
+    def partitions_of_others(self) -> int:
+        """How many of the partitions of the start the group has given to other members."""
+        return len(self._initial - self._delivered.keys())
+
+    def drain(self, receipts: Receipts) -> None:
         """Wait for the reader of the output, if a group depends on it. A slow one may pause for any time."""
-        member, receipts = self._member, self._receipts
+        member = self._member
         while member is not None and not receipts.settle(COMMIT_INTERVAL_MS) and not receipts.is_ignored():
             if member.must_rejoin or not self._commit(member):
                 receipts.hand_over()
@@ -116,11 +145,20 @@ class Session:
             try:
                 if not self._commit(self._member):
                     raise CommandError(self._commit_failure(self._member))
+                self._warn_of_stragglers(self._member)
             finally:
                 self._member.leave()
 
+    def _warn_of_stragglers(self, member: Member) -> None:
+        for partition, overrun in self._fetcher.overruns.items():
+            if overrun.first_straggler is not None and overrun.first_straggler < self._delivered.get(partition, 0):
+                self._warn(
+                    f"group {member.group} stays at offset {overrun.first_late} of {partition}, whose record is later "
+                    "than --until; it will deliver the records after that one again"
+                )
+
     def _maintain(self) -> None:
-        self._take_receipts()
+        self._delivered.update(self._deliveries.delivered())
         now, member = self._clock.monotonic_ms(), self._member
         interval_ms = _POLL_MS if self._fetcher.needs_leaders else METADATA_INTERVAL_MS
         if now - self._refreshed_ms >= interval_ms or self._fetcher.out_of_range:
@@ -129,7 +167,7 @@ class Session:
         if member is not None and (member.must_rejoin or now - self._committed_ms >= COMMIT_INTERVAL_MS):
             must_rejoin = member.must_rejoin
             if must_rejoin:
-                self._receipts.hand_over()
+                self._deliveries.hand_over()
             is_committed = self._commit(member)
             if not is_committed:
                 self._warn(self._commit_failure(member))
@@ -146,6 +184,7 @@ class Session:
         self._fetcher.route(leaders, self._subscription.topic_ids)
         recreated = {name for name, known in ids.items() if self._subscription.topic_ids[name] != known}
         self._initial = {each for each in self._initial if each.topic not in recreated}
+        self._stops = {each: at for each, at in self._stops.items() if each.topic not in recreated}
         self._unassign([each for each in self._delivered if each.topic in recreated and each not in leaders])
         self._restart({each: "was deleted and created again" for each in self._delivered if each.topic in recreated})
         return True
@@ -163,14 +202,17 @@ class Session:
 
     def _restart(self, reasons: dict[TopicPartition, str]) -> None:
         starts = self._finder.at(reasons, EARLIEST)
-        self._receipts.forget(reasons)
+        self._deliveries.forget(reasons)
         for partition, reason in reasons.items():
             self._warn(f"{partition} {reason}; continuing at offset {starts[partition]}")
             self._committed.pop(partition, None)
-        self._fetcher.assign(starts, self._finder.stops(reasons))
+        # A log that has become shorter does not reach its former stop.
+        stops = {each: min(at, self._stops.get(each, at)) for each, at in self._finder.stops(reasons).items()}
+        self._stops |= stops
+        self._fetcher.assign(starts, stops)
         self._delivered.update(starts)
 
-    def _rejoin(self, member: GroupMember | ConsumerMember) -> None:
+    def _rejoin(self, member: Member) -> None:
         self._unassign(list(self._delivered))
         partitions = member.join(partition.topic for partition in self._leaders)
         self._refresh()  # the group's leader may have seen more partitions
@@ -179,7 +221,8 @@ class Session:
         self._active_ms = self._clock.monotonic_ms()
 
     def _assign(self, partitions: Collection[TopicPartition]) -> None:
-        stops = self._finder.stops(partitions)
+        self._stops |= self._finder.stops(set(partitions) - self._stops.keys())
+        stops = {each: self._stops[each] for each in partitions if each in self._stops}
         unknown = set(partitions) - self._committed.keys()
         starts = {partition: self._committed[partition] for partition in partitions if partition not in unknown}
         starts |= self._finder.starts(unknown & self._initial, stops)
@@ -189,19 +232,23 @@ class Session:
 
     def _unassign(self, partitions: Collection[TopicPartition]) -> None:
         self._fetcher.unassign(partitions)
-        self._receipts.forget(partitions)
+        self._deliveries.forget(partitions)
         for partition in partitions:
             del self._delivered[partition]
 
-    def _commit(self, member: GroupMember | ConsumerMember) -> bool:
-        self._take_receipts()
+    def _commit(self, member: Member) -> bool:
+        self._delivered.update(self._deliveries.delivered())
         self._committed_ms = self._clock.monotonic_ms()
-        changed = dict(self._delivered.items() - self._committed.items())
+        offsets = dict(self._delivered)
+        for partition, overrun in self._fetcher.overruns.items():
+            if overrun.first_late is not None and partition in offsets:
+                offsets[partition] = min(offsets[partition], overrun.first_late)
+        changed = dict(offsets.items() - self._committed.items())
         if changed and not member.commit(changed):
             return False
         self._committed.update(changed)
         return True
 
     @staticmethod
-    def _commit_failure(member: GroupMember | ConsumerMember) -> str:
+    def _commit_failure(member: Member) -> str:
         return f"group {member.group} was rebalanced before the last commit; some records will be consumed again"

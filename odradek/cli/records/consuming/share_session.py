@@ -103,9 +103,9 @@ class ShareSession:
             if all(each.value != "read_uncommitted" for each in group.configs):
                 warn(stop_notice(held, f"the group config {_ISOLATION}=read_uncommitted"))
 
-    def drain(self) -> None:
+    def drain(self, receipts: Receipts) -> None:
         """Wait for the reader of the output."""
-        while not self._receipts.settle(_RETRY_MS):
+        while not receipts.settle(_RETRY_MS):
             self._accept()
 
     def _accept(self) -> None:

@@ -12,7 +12,7 @@ from kafka.record import MemoryRecords
 from kafka.record.legacy_records import LegacyRecordBatchBuilder
 
 from odradek.cli.records import lines
-from odradek.cli.records.consuming import formats, printer
+from odradek.cli.records.consuming import formats, printer, walk
 from odradek.cli.records.produce_input import BadLine
 from odradek.client.batches import Fetched
 from odradek.client.outgoing import Batch, packed
@@ -41,8 +41,8 @@ def form(request, monkeypatch):
         reader.begin(0, reader.end, batch.record_count)
         return reader
 
-    monkeypatch.setattr(printer, "reader_of", reader_of)
-    monkeypatch.setattr(printer, "Reader", chosen(core).Reader)
+    monkeypatch.setattr(walk, "reader_of", reader_of)
+    monkeypatch.setattr(walk, "Reader", chosen(core).Reader)
     return chosen(lines)
 
 

@@ -29,6 +29,7 @@ class Pipeline(ManualClock):
         self.member.committed.return_value = {}
         pipe = Pipe(out)
         receipts, subscription = Receipts(pipe, self), mock.MagicMock(**{"leaders.return_value": None})
+        self.receipts = receipts
         client = mock.MagicMock(request_timeout_ms=1000, failover_timeout_ms=1000)
         self.session = Session(client, self, subscription, Range(EARLIEST), receipts, print, self.member)
         self.session._delivered[PARTITION] = self.session._committed[PARTITION] = 0
@@ -69,7 +70,7 @@ def ends():
 )
 def test_the_end_of_the_command(ends, seconds, must_rejoin, committed, waited_s):
     pipeline = Pipeline(*ends, seconds, must_rejoin)
-    pipeline.session.drain()
+    pipeline.session.drain(pipeline.receipts)
     pipeline.session.close()
     assert (pipeline.committed, pipeline.waited_s) == (committed, waited_s)
 
