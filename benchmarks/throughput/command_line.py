@@ -80,7 +80,7 @@ class Bench:
 
     def workloads(self, tool: str, number: int) -> Workloads:
         topic = f"{self._topic}-{number}"
-        found: Workloads = {
+        found = {
             f"produce {self._name}": partial(self._trial, tool, topic, self._produce(tool, topic)),
             f"consume {self._name}": partial(self._consume, tool),
         }

@@ -66,7 +66,8 @@ class Batch:
 
     def _next(self, reader: Reader, count: int) -> Batch:
         """A batch of the reader's next records. Their bytes are copied, so a header name need not be UTF-8."""
-        writer, deltas = Writer(), []
+        writer = Writer()
+        deltas: list[int] = []
         while len(deltas) < count and reader.next():
             deltas.append(reader.timestamp_delta)
             writer.copy_record(reader, deltas[-1] - deltas[0], len(deltas) - 1)
