@@ -28,7 +28,7 @@ _MIXED = (
     "reauthentication", "replication", "replication_throttle", "rolling_replacement", "sasl_mixed", "tls_mixed",
     "topic_deletion", "transaction_moves", "znodes", "zookeeper_login", "zookeeper_tls",
 )  # fmt: skip
-TABLE_SUITE = ("contract", "history", "options", "recovery", "slips", "standalone")
+TABLE_SUITE = ("contract", "copies", "history", "options", "recovery", "slips", "standalone")
 SUITE_BY_FILE = {
     **{f"cluster/test_{name}.py": "mixed" for name in _MIXED},
     "cluster/test_benchmarks.py": "benchmarks",
