@@ -178,7 +178,7 @@ class Mirror:
         self._known = set()
 
     def _starts(self, batch: int, until: Position) -> dict[Partition, int]:
-        """Where a batch begins, from the query's own log."""
+        """Where a batch begins in each of its partitions, from the query's own log."""
         since = self._checkpoint.position(batch - 1) if batch else Position(until.query_start or {})
         if since.whole().recreated_in(until):
             options = ReadOptions.parse(self._source, streaming=True)
@@ -190,7 +190,7 @@ class Mirror:
         if new:
             with ClusterMetadata(self._options(self._source, {topic for topic, _ in new})) as cluster:
                 starts |= cluster.offsets(dict.fromkeys(new, EARLIEST))
-        return starts
+        return {place: starts[place] for place in until.offsets}
 
     def _target_ends(self, places: Mapping[Partition, int]) -> dict[Partition, int]:
         wanted = {(self._prefix + topic, partition): (topic, partition) for topic, partition in places}

@@ -6,7 +6,7 @@ from confluent_kafka import Producer
 import odradek
 from odradek.schemas.framing import frame_head
 from odradek.schemas.registry.admin import RegistryAdmin
-from odradek.spark_jobs.jobs import archive, restore
+from odradek.spark_jobs.jobs import archive, mirror, restore
 from tests.spark.tables import Record, committed_records, send
 from tests.spark.test_archive_restore import invoke
 from tests.spark.test_mirror import topic_config
@@ -99,14 +99,20 @@ def test_a_tombstone_that_was_cleaned_between_two_runs(spark, small, tmp_path):
     assert f"warning: the archive lacks {lack}" in invoke(restore, small, tmp_path, "--to", "prices-again")[1]
 
 
-def test_a_deleted_topic_of_a_pattern_keeps_no_other_from_being_archived(spark, cluster, tmp_path):
+def test_a_deleted_topic_of_a_pattern_stops_no_other(spark, cluster, tmp_path):
     kept = make_topic(cluster, 1)
-    gone, command = make_topic(cluster, 1, name=f"{kept}-gone"), [tmp_path, "--topics", f"{kept}.*", "--pattern"]
+    gone, command = (
+        make_topic(cluster, 1, name=f"{kept}-gone"),
+        [tmp_path / "archive", "--topics", f"{kept}.*", "--pattern"],
+    )
     for topic in (kept, gone):
         fill(cluster, topic, 3, 1)
+    copy = [*command[1:], "--to", cluster.bootstrap, "--prefix", "copy.", "--state", tmp_path / "mirror"]
     invoke(archive, cluster, *command)
+    invoke(mirror, cluster, *copy)
     cluster.delete_topic(gone)
     fill(cluster, kept, 2, 1)
+    assert invoke(mirror, cluster, *copy)[0]["records"] == 2
     result = invoke(archive, cluster, *command)[0]
     assert {each["topic"]: each["records"] for each in result["partitions"]} == {kept: 5, gone: 3}
     assert result["lacks"] == [f"any records that topic {gone} got between the last batch and its deletion"]
