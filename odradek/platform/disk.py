@@ -39,7 +39,10 @@ log directory that they wait for. That lasts until the next check."""
 @contextmanager
 def awaited() -> Iterator[None]:
     """The calling thread works for a client or a follower, so a call that it waits for can stall a log directory."""
-    AWAITED.add(me := threading.get_ident())
+    if (me := threading.get_ident()) in AWAITED:
+        yield
+        return
+    AWAITED.add(me)
     try:
         yield
     finally:

@@ -150,7 +150,8 @@ class ReplicaFetcher:
         """The monotonic time of the leader's last response to a fetch."""
         self._wanted = Wanted(self._states, self._item, lambda: self._traffic.throttles.follower.is_exceeded())
         self._storing: list[TopicPartition] = []  # the next round looks at their starts again
-        self._syncs = FollowerSyncs(clock, self._worker.wake, lambda: self._worker.is_stopping)
+        disks = side.partitions.availability.disks
+        self._syncs = FollowerSyncs(disks, clock, self._worker.wake, lambda: self._worker.is_stopping)
         self._moved_high_watermarks: list[TopicPartition] = []
         # Of the response that is being applied.
         self._received: list[tuple[TopicPartition, Partition, int]] = []

@@ -8,6 +8,7 @@ from functools import partial
 
 from odradek.broker.replication.partition import Partition
 from odradek.log.directory.admission import CHECK_MS, GO, HUNG_MS, Use
+from odradek.log.directory.watch import DiskWatch
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.clock import Clock
@@ -16,10 +17,13 @@ from odradek.timer.clock import Clock
 class FollowerSyncs:
     """The syncs of one fetcher, whose thread alone calls the methods."""
 
-    def __init__(self, clock: Clock, wake: Callable[[], None], is_stopping: Callable[[], bool]) -> None:
+    def __init__(
+        self, disks: DiskWatch, clock: Clock, wake: Callable[[], None], is_stopping: Callable[[], bool]
+    ) -> None:
         """`wake` is called when a sync ends that the fetcher has stopped waiting for."""
         self.unsynced: dict[PartitionLog, Partition] = {}
         """The logs that the next fetch must not vouch for yet."""
+        self._disks = disks
         self._clock = clock
         self._wake = wake
         self._is_stopping = is_stopping
@@ -53,7 +57,10 @@ class FollowerSyncs:
             rounds[directory] = partition.environment.log_manager.sync_rounds[directory]
             rounds[directory].add(log, partial(self._on_synced, log))
         for each in rounds.values():
-            each.start()
+            if self._disks.has_several:  # a disk that hangs must not stop the partitions of the others
+                each.start()
+            else:
+                each.run_here()
 
     def _on_synced(self, log: PartitionLog) -> None:
         with self._ended:
