@@ -28,6 +28,7 @@ BLOCK: Final = 4096
 HEADS_BYTES: Final = 2 * BLOCK
 ANCHOR_BYTES: Final = 256
 
+_CHUNK_BYTES: Final = 256 * BLOCK
 _MAGIC: Final = b"odradek1"
 _CRC, _HEAD, _ENTRY = Struct(">I"), Struct(">8sQQQ?"), Struct(">QQI")
 _SOURCE, _PLACE = Struct(">QIqH"), Struct(">qIII")
@@ -123,17 +124,15 @@ def _read_head(fd: int) -> Head | None:
 
 def _live_entries(fd: int, head: Head, file_size: int) -> Iterator[tuple[int, bytes]]:
     """Yield the sequence number and the pieces of each intact live entry. Every block is tried, to get past damage."""
-    position = HEADS_BYTES
-    while position + _ENTRY_HEADER <= file_size:
-        header = pread_fully(fd, _ENTRY_HEADER, position)
-        journal_id, sequence, size = _ENTRY.unpack_from(header, _CRC.size)
-        start = position + _ENTRY_HEADER
-        position += BLOCK
-        if journal_id == head.journal_id and sequence >= head.first_sequence and start + size <= file_size:
-            pieces = pread_fully(fd, size, start)
-            if _CRC.unpack_from(header)[0] == crc32c(pieces, crc32c(header[_CRC.size :])):
-                yield sequence, pieces
-                position = start + size + -(start + size) % BLOCK
+    for chunk_start in range(HEADS_BYTES, file_size, _CHUNK_BYTES):
+        chunk = pread_fully(fd, min(_CHUNK_BYTES, file_size - chunk_start), chunk_start)
+        for at in range(0, len(chunk) - _ENTRY_HEADER + 1, BLOCK):
+            journal_id, sequence, size = _ENTRY.unpack_from(chunk, at + _CRC.size)
+            start = chunk_start + at + _ENTRY_HEADER
+            if journal_id == head.journal_id and sequence >= head.first_sequence and start + size <= file_size:
+                pieces = pread_fully(fd, size, start)
+                if _CRC.unpack_from(chunk, at)[0] == crc32c(pieces, crc32c(chunk[at + _CRC.size : at + _ENTRY_HEADER])):
+                    yield sequence, pieces
 
 
 def _pieces(entry: bytes) -> Iterator[Piece]:

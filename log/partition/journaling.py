@@ -7,6 +7,7 @@ active segment. It *leaves* it before that segment is cut, replaced or deleted. 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
@@ -45,16 +46,22 @@ class LogJournaling(LogBase):
             end, truncations = local.end, local.truncations
         try:
             self._sync_segments(end.message_offset + 1)  # with an active segment that is still empty
-            if self.link is not None:
-                with self.files_lock:
-                    is_current = local.truncations == truncations and not self.has_failed
-                    if is_current and end.message_offset > self.link.synced_offset:
-                        self._store_link(self.link._replace(synced_offset=end.message_offset))
+            self._note_in_link(end.message_offset, truncations)
         except OSError as error:
             raise self.storage_error(f"syncing {self.topic_partition}", error) from error
         # After a failure the kernel may have dropped the pages, and then reports success.
         if not self.has_failed:
             self.note_synced(end, truncations)
+
+    def _note_in_link(self, synced_offset: int, truncations: int) -> None:
+        """Raise the link's offset. That only saves later work, so it does not wait for the lock."""
+        if self.link is not None and self.files_lock.acquire(blocking=False):
+            try:
+                is_current = self.local.truncations == truncations and not self.has_failed
+                if is_current and synced_offset > self.link.synced_offset:
+                    self._store_link(self.link._replace(synced_offset=synced_offset))
+            finally:
+                self.files_lock.release()
 
     def note_synced(self, end: LogOffsetMetadata, truncations: int) -> None:
         """Raise `local.synced` to an earlier end of the log, unless the log has been cut since."""
@@ -93,27 +100,34 @@ class LogJournaling(LogBase):
                 segment = local.segments.active
                 tail = local.tail = UnsyncedTail(segment.size, journal.tail_memory)
         self.sync()
-        with self.io(f"joining the journal with {self.topic_partition}"), self.files_lock:
+        with self.io(f"joining the journal with {self.topic_partition}"):
             link = self.link
-            if link is None or local.tail is not tail or self.has_failed:
-                return
-            size, file = min(tail.position, ANCHOR_BYTES), segment.records.open()
-            try:
-                before = read_at(file.fd, size, tail.position - size)
-            except CorruptRecordError:  # the scrub's matter; the log goes on with its own syncs
-                return
-            if not link.is_open or link.base_offset != segment.base_offset:
-                log_id, term = link.log_id or next(journal.log_ids), link.term + 1
-                link = JournalLink(link.synced_offset, journal.journal_id, log_id, term, segment.base_offset, True)
-                self._store_link(link, sync=True)
-            tail.open(pack_source(local.name, link.log_id, link.term, link.base_offset), before)
+            if link is not None and not (link.is_open and link.base_offset == segment.base_offset):
+                link = self._begin_term(journal, tail, segment)
+            if link is not None and local.tail is tail and not self.has_failed:
+                size = min(tail.position, ANCHOR_BYTES)
+                with suppress(CorruptRecordError, FileNotFoundError):  # the log then goes on with its own syncs
+                    file = segment.records.open()
+                    before = read_at(file.fd, size, tail.position - size)
+                    tail.open(pack_source(local.name, link.log_id, link.term, link.base_offset), before)
+
+    def _begin_term(self, journal: Journal, tail: UnsyncedTail, segment: LogSegment) -> JournalLink | None:
+        """Durably void the earlier pieces, whose records have been synced. Returns None if the `tail` is outdated."""
+        with self.files_lock:
+            if (link := self.link) is None or self.local.tail is not tail or self.has_failed:
+                return None
+            log_id, term = link.log_id or next(journal.log_ids), link.term + 1
+            link = JournalLink(link.synced_offset, journal.journal_id, log_id, term, segment.base_offset, True)
+            self._store_link(link, sync=True)
+            return link
 
     def create_link(self, synced_offset: int) -> None:
         """Write a link without a term. The next sync makes its name durable. Raises `OSError`."""
         with self.files_lock:
             if self.link is None and not self.offline:
-                self._store_link(JournalLink(synced_offset))
+                write_link(self.directory, link := JournalLink(synced_offset))
                 self.local.note_new_name()
+                self.link = link
 
     def take_tail(self) -> TakenTail | None:
         """Hand what has been appended since the last call to a round. None if the log has to `join_journal` first."""

@@ -44,7 +44,7 @@ from odradek.log.files.names import (
 from odradek.log.files.partition_metadata import PartitionMetadataFile
 from odradek.log.files.read_errors import UnreadableError
 from odradek.log.files.seals import REMOVALS_FILE, is_seal, unseal
-from odradek.log.journal.link import read_link
+from odradek.log.journal.link import LINK_FILE
 from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
 from odradek.log.partition.local.local_log import LocalLog, LogEnvironment, open_segment
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
@@ -118,7 +118,6 @@ def open_log(
         intact_entries(checkpoint)  # empties it; the loader takes the epochs from the batches
         epochs = LeaderEpochCache(checkpoint)
     producer_config, is_deleting = producer_config or ProducerStateConfig(), kind is DirectoryKind.DELETE
-    link = None if options.clean else read_link(directory)  # the loader removes it
     loader = _Loader(directory, tp, config, env, options, epochs, producer_config, is_deleting)
     try:
         loaded, log_start, recovery_point, end = loader.load()
@@ -137,7 +136,9 @@ def open_log(
     log.change_start(loaded)
     loader.checks.record(log)
     if not (loader.options.clean or is_deleting):
-        rewrite_unsynced(log, link)
+        rewrite_unsynced(log)
+    if log.link is None and loader.has_link:
+        unlink_if_exists(os.path.join(directory, LINK_FILE))
     if log.start.passed and kind is DirectoryKind.CURRENT and env.records_starts:
         remove_below_start(log)  # before the cleaner can merge returned records into later segments
     if config is not given:
@@ -174,7 +175,7 @@ class _Loader:
         self.cuts = LoadingCuts(directory, config, env, self.segments, epochs, self.producers, options.recovery_point)
         self.checks = LoadChecks(directory, config, env, self.segments, epochs)
         self.rebuilt_segment = False
-        self.is_shortened = False
+        self.is_shortened = self.has_link = False
         self.stored_start, self.start_epoch = read_recorded_start(directory)
         self._vouched_start = 0 if env.records_starts else options.log_start_offset
         self.gap_offset: int | None = None
@@ -259,6 +260,8 @@ class _Loader:
         for name in file_names(self.directory):
             if is_rebuild_marker(name):
                 discard_rebuild(self.directory, name)
+            elif name == LINK_FILE:
+                self.has_link = True
             elif is_seal(name) or name == REMOVALS_FILE:
                 continue
             elif name.endswith(DELETED_SUFFIX) and not name.endswith(".checkpoint.deleted"):

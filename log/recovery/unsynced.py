@@ -10,24 +10,27 @@ from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.handles import keeping_modified_time, pwrite_fully
 from odradek.log.files.read_errors import read_at
-from odradek.log.journal.link import JournalLink
+from odradek.log.journal.link import JournalLink, read_link, write_link
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.segments.segment import LogSegment
 
 _CHUNK_BYTES = 1 << 20
 
 
-def rewrite_unsynced(log: PartitionLog, link: JournalLink | None) -> None:
-    """Rewrite and sync the records beyond the recovery point and the `link` that the log had before its recovery.
+def rewrite_unsynced(log: PartitionLog) -> None:
+    """Rewrite and sync the records beyond the recovery point and the offset in the log's link.
 
     A log whose settings ask for no syncs is left to the operating system. Raises `OSError` and `StorageError`.
     """
     local, end = log.local, log.log_end_offset
     if not log.config.syncs_by_default and log.config.flush_messages == MAX_INT64:
         return
+    link = read_link(log.directory)
     synced = min(max(log.recovery_point, 0 if link is None else link.synced_offset), end)
-    if log.recovery_point < end and log.parent_dir in log.env.journals:
-        log.create_link(synced)  # the loader has removed it, and the next crash may come before the next sync
+    if log.recovery_point < end and log.parent_dir in log.env.journals:  # the next crash may precede the next sync
+        log.link = JournalLink(synced)
+        if link is None or link.is_open or link.synced_offset != synced:
+            write_link(log.directory, log.link)
     if synced == end:
         local.synced = local.end
         return

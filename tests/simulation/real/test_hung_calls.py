@@ -12,14 +12,16 @@ from odradek.broker.requests.fetch import reads
 from odradek.broker.requests.fetch.responses import Responses
 from odradek.broker.requests.fetch.subscriptions import Reader
 from odradek.log.files import read_errors
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.disk_rules import DiskRules
-from tests.simulation.real.hung_calls import STALL_MS, failures, hanging_site, send
+from tests.simulation.real.hung_calls import STALL_MS, creating, failures, hanging_site, producing, send
 from tests.simulation.real.ledger import ledger
 from tests.simulation.real.repairs import a_lost_segment_is_pieced_together_from_two_damaged_replicas
 from tests.simulation.real.scripted_site import TP
+from tests.simulation.real.server import NETWORK_THREAD
 from tests.support import wire
 
 
@@ -49,6 +51,41 @@ def test_a_stalled_replica_leaves_only_if_that_helps(tmp_path, stalled, leader, 
         site.produce(2)
         calls.over.set()
         site.check_whole(1, 2, 3)
+
+
+def test_followers_whose_syncs_hang_do_not_count_although_they_stay_in_the_isr(tmp_path):
+    with hanging_site(tmp_path) as (site, calls):
+        directories, end = tuple(site.log(number).parent_dir for number in (2, 3)), site.log(1).log_end_offset
+        calls.hangs = lambda path, place: path.startswith(directories) and place.startswith("Journal.write")
+        site.ask(1, wire.produce_request(TP.topic, wire.batch([b"unsynced"]), acks=1), 9)
+        site.cluster.runtime.run_for(STALL_MS + 3_000)
+        assert [site.log(number).log_end_offset for number in site.state.isr] == [end + 1] * 3
+        assert site.log(1).high_watermark == end
+        calls.over.set()
+        site.wait(lambda: site.log(1).high_watermark == end + 1)
+
+
+def test_an_event_loop_that_hangs_in_a_round_is_taken_over(tmp_path):
+    with hanging_site(tmp_path) as (site, calls):
+        runtime, threads = site.cluster.runtime, []
+        for name in ("other", "lone"):
+            site.ask(4, creating(name, [1], min_insync_replicas="1", segment_bytes="100000"), 4)
+        for _ in range(20):
+            site.ask(1, producing("lone", 1), 9)
+        log = site.cluster.brokers[1].server.log_manager.get_log(TopicPartition("lone", 0))
+        calls.hangs = lambda path, place: (
+            path.startswith(log.parent_dir)
+            and place.startswith("Journal.write")
+            and not threads.append(runtime.current)
+        )
+        send(site, 1, producing("lone", 1), 9)
+        site.wait(lambda: threads)
+        began_ms, end = runtime.now_ms(), log.log_end_offset
+        assert site.ask(1, producing("other"), 9).responses[0].partition_responses[0].error_code == ErrorCode.NONE
+        assert (threads[0].name, runtime.now_ms() - began_ms < 1_000) == (NETWORK_THREAD, True)
+        assert log.high_watermark == end - 1
+        calls.over.set()
+        site.wait(lambda: log.high_watermark >= end)
 
 
 def test_a_failed_directory_is_given_up_by_watched_calls(tmp_path):
