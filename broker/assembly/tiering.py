@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from functools import partial
 
 from odradek.broker.assembly.bounded_reads import BoundedReads
@@ -19,11 +19,12 @@ from odradek.broker.tiering.jobs import JobPool
 from odradek.broker.tiering.reads.metrics import ReadMetrics
 from odradek.broker.tiering.reads.reader_pool import ReaderPool
 from odradek.broker.tiering.reads.tier import RemoteReads
-from odradek.broker.tiering.retries import Retries
 from odradek.broker.tiering.settings import TieringSettings
 from odradek.broker.tiering.settings_generation import raise_generation
 from odradek.broker.tiering.shared import Tiering
 from odradek.broker.tiering.tasks import RemoteTasks
+from odradek.broker.tiering.twins import Tokens, TwinWatch
+from odradek.controller.zk.znodes.store_tokens import add_store_token, has_store_token
 from odradek.log.files.properties_text import parse_properties
 from odradek.log.remote.store.interface import Store
 from odradek.log.remote.store.opening import SETTING, open_store
@@ -43,8 +44,6 @@ _OPTIONS = (
     "odradek.remote.store.session.token",
 )
 
-_CHECK_MS = 5_000
-"""The least time between the checks of a store that works."""
 _ZOOKEEPER_MS = 5_000
 _STOP_MS = 1_000
 """A read that hangs in the store changes nothing, so a stop does not wait for its deadline."""
@@ -130,17 +129,11 @@ def start_remote_tasks(context: BrokerContext, tiering: Tiering, started: Starte
         return cache.partition_count(topic) or 1, replicas.log_manager.topic_overrides(topic)
 
     def problem() -> str | None:
-        found = list(filter(None, [checks.problem, *tasks.problems(), deleted.retries.problem]))
+        found = list(filter(None, [*tasks.problems(), deleted.retries.problem]))
         return f"{found[0]} (and {len(found) - 1} more)" if len(found) > 1 else next(iter(found), None)
 
-    def check_store() -> Iterator[float]:
-        """Idle partitions make no request, and would not notice a store that has failed."""
-        with checks.attempt():
-            tiering.store.check()
-        tasks.expirers.schedule(check_store, checks.delay_ms if checks.problem else max(checks.delay_ms, _CHECK_MS))
-        yield from ()
-
-    checks = Retries("the check of the remote store", settings)
+    def may_remove_topics() -> bool:
+        return context.is_controller and twins.is_sole()
 
     def generation(tp: TopicPartition, lowest: int) -> int | None:
         return reads.result_of(partial(raise_generation, context.zk, tp, lowest))
@@ -148,11 +141,16 @@ def start_remote_tasks(context: BrokerContext, tiering: Tiering, started: Starte
     metrics, workers = context.metrics, context.workers
     reads = BoundedReads(ThreadExecutor("settings-generation", workers=workers), clock, _ZOOKEEPER_MS)
     started.add("settings generations", reads.shutdown)
-    tasks = RemoteTasks(logs, replicas.partitions, describe, generation, settings, clock, chance, metrics, workers)
+    tokens = Tokens(
+        lambda token: reads.result_of(partial(add_store_token, context.zk, token)),
+        lambda token: reads.result_of(partial(has_store_token, context.zk, token)),
+    )
+    twins = TwinWatch(tiering.store, logs.cluster_id, tokens, settings().delete_delay_ms, clock, chance)
+    tiering.store.twins, partitions = twins, replicas.partitions
+    tasks = RemoteTasks(logs, partitions, describe, generation, twins, settings, clock, chance, metrics, workers)
     replicas.compare_with_store, replicas.log_manager.env.may_expire = tasks.wake, tasks.may_expire
-    deleted = DeletedTopics(logs, lambda: context.is_controller, context.zk, tasks.expirers, settings, clock)
+    deleted = DeletedTopics(logs, may_remove_topics, context.zk, tasks.expirers, settings, clock)
     tasks.expirers.schedule(deleted.run)
-    tasks.expirers.schedule(check_store)
     tiering.problem = problem
     health.add_warning("tiered storage", problem)
     started.add("remote tasks", tasks.shutdown)

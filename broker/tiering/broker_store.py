@@ -1,7 +1,7 @@
 """The store as a broker uses it.
 
-It takes no write until it has passed the probe, so that a broker can start while the store is down. It reports every
-download, for the metrics and `remote.log.manager.fetch.max.bytes.per.second`.
+It takes no write until it has passed the probe, so that a broker can start while the store is down. It takes none that
+`twins` forbids. It reports every download, for the metrics and `remote.log.manager.fetch.max.bytes.per.second`.
 """
 
 from __future__ import annotations
@@ -9,9 +9,9 @@ from __future__ import annotations
 import logging
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
 
-from odradek.log.remote.store.interface import NotFound, Store, Stored, StoreError
+from odradek.broker.tiering.twins import TwinWatch
+from odradek.log.remote.store.interface import Store, Stored, StoreError
 from odradek.log.remote.store.probe import UnsuitableStore, probe
 from odradek.timer.clock import Clock
 from odradek.timer.scheduler import Scheduler
@@ -27,6 +27,8 @@ class BrokerStore:
     def __init__(self, store: Store, name: str, clock: Clock) -> None:
         self.on_download: Callable[[str, int], None] = lambda key, size: None
         """Told the key and the size, on the thread that has read it."""
+        self.twins: TwinWatch | None = None
+        """Set before the first write of a leader."""
         self._store = store
         self._name = name
         self._clock = clock
@@ -49,11 +51,6 @@ class BrokerStore:
         if not self._has_passed:
             reason = failure or f"no response within {START_WAIT_MS} ms"
             logger.warning("starting without the remote store %s, which will be tried again: %s", self, reason)
-
-    def check(self) -> None:
-        """One request, or the probe until that has passed. Raises `StoreError`."""
-        with suppress(NotFound):
-            self._writable().get(f"probes/{self._name}")
 
     def _await_probe(self) -> None:
         deadline = self._clock.monotonic_ms() + START_WAIT_MS
@@ -95,12 +92,18 @@ class BrokerStore:
         return data
 
     def put(self, key: str, data: bytes | bytearray | memoryview) -> None:
+        if self.twins is not None:
+            self.twins.refuse_twin()
         self._writable().put(key, data)
 
     def replace(self, key: str, data: bytes, version: str | None) -> str:
+        if self.twins is not None:
+            self.twins.allow(key, is_deletion=False)
         return self._writable().replace(key, data, version)
 
     def delete(self, keys: Sequence[str]) -> None:
+        if self.twins is not None and keys:
+            self.twins.allow(keys[0], is_deletion=True)
         self._writable().delete(keys)
 
     def keys(self, prefix: str) -> Iterator[str]:

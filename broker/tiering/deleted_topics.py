@@ -28,12 +28,12 @@ RECORD_MS = 600_000
 
 
 class DeletedTopics:
-    """`run` is a job of `pool`, and schedules itself again."""
+    """`run` is a job of `pool`, and schedules itself again. It acts while `may_remove` holds."""
 
     def __init__(
         self,
         remote_logs: RemoteLogs,
-        is_controller: Callable[[], bool],
+        may_remove: Callable[[], bool],
         zk: ZkClient,
         pool: JobPool,
         settings: Callable[[], TieringSettings],
@@ -41,7 +41,7 @@ class DeletedTopics:
     ) -> None:
         self.retries = Retries("the removal of deleted topics", settings)
         self._remote_logs = remote_logs
-        self._is_controller = is_controller
+        self._may_remove = may_remove
         self._zk = zk
         self._pool = pool
         self._settings = settings
@@ -51,7 +51,7 @@ class DeletedTopics:
 
     def run(self) -> Iterator[float]:
         with self.retries.attempt():
-            if self._is_controller():
+            if self._may_remove():
                 yield from (0 for _ in self._remove())
         self._pool.schedule(self.run, self.retries.delay_ms)
 

@@ -20,6 +20,7 @@ from odradek.broker.tiering.jobs import JobPool
 from odradek.broker.tiering.retries import Retries
 from odradek.broker.tiering.settings import TieringSettings
 from odradek.broker.tiering.task_metrics import TaskMetrics
+from odradek.broker.tiering.twins import LOOK_MS, TwinWatch
 from odradek.log.config import LogConfig
 from odradek.log.directory.admission import REFUSE, Use
 from odradek.log.partition.partition_log import PartitionLog
@@ -67,6 +68,7 @@ class Shared:
     """A topic's partition count and configs."""
     generation: Callable[[TopicPartition, int], int | None]
     """See `Leadership.generation`."""
+    twins: TwinWatch
 
 
 def _has_left_store(log: PartitionLog) -> bool:
@@ -167,8 +169,8 @@ class PartitionJobs:
             partition.environment.report(partition)
 
         describe, generation = partial(self._shared.describe, tp.topic), partial(self._shared.generation, tp)
-        unclean_epoch = replica.state.unclean_epoch
-        return Leadership(log, epoch, is_current, adopt, describe, serve, ask_for_epoch, generation, unclean_epoch)
+        is_sole, unclean = self._shared.twins.is_sole, replica.state.unclean_epoch
+        return Leadership(log, epoch, is_current, adopt, describe, serve, ask_for_epoch, generation, is_sole, unclean)
 
     def _end_wait(self, leadership: Leadership, longest: StoreWait) -> None:
         """Take requests without the store's word, unless the replica has to wait longer than `longest`."""
@@ -249,6 +251,10 @@ class PartitionJobs:
             if not self._is_closed:
                 leave_store(log, config)
 
+    def _may_delete_locally(self, log: PartitionLog) -> bool:
+        """With a twin, or before the first look for one, the local records may become the only ones."""
+        return not self._is_closed and self.partition.log is log and self._shared.twins.has_twin is False
+
     def _expire(self) -> Iterator[float]:
         shared, log, task = self._shared, self.partition.log, self._task
         if self._is_closed:
@@ -260,6 +266,9 @@ class PartitionJobs:
             return
         if _hangs(log):
             shared.expirers.schedule(self._expire, _HUNG_DISK_MS)
+            return
+        if shared.twins.has_twin:
+            shared.expirers.schedule(self._expire, LOOK_MS)
             return
         config = log.config
         if not _is_tiered(config):
@@ -276,6 +285,6 @@ class PartitionJobs:
                 self.partition.environment.delayed.check_all(log.topic_partition)
                 shared.copiers.schedule(self._copy)
             yield 0
-            apply_local_retention(log, remote, lambda: not self._is_closed and self.partition.log is log)
+            apply_local_retention(log, remote, partial(self._may_delete_locally, log))
             forget_repaired(remote)
         shared.expirers.schedule(self._expire, self._expiring.delay_ms)

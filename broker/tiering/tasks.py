@@ -13,6 +13,7 @@ from odradek.broker.tiering.partition_jobs import FirstLooks, PartitionJobs, Sha
 from odradek.broker.tiering.retries import Retries
 from odradek.broker.tiering.settings import TieringSettings
 from odradek.broker.tiering.task_metrics import Figures, TaskMetrics, figures_of
+from odradek.broker.tiering.twins import LOOK_MS, TwinWatch
 from odradek.log.remote.remote_logs import RemoteLogs
 from odradek.log.remote.store.layout import manifests_prefix
 from odradek.log.topic_partition import TopicPartition
@@ -35,6 +36,7 @@ class RemoteTasks:
         partitions: Partitions,
         describe: Callable[[str], tuple[int, Mapping[str, str]]],
         generation: Callable[[TopicPartition, int], int | None],
+        twins: TwinWatch,
         settings: Callable[[], TieringSettings],
         clock: Clock,
         chance: Chance,
@@ -53,11 +55,12 @@ class RemoteTasks:
         self.expirers = JobPool("remote-expiration", settings().expiration_threads, clock, workers)
         looks = FirstLooks(JobPool("remote-first-look", settings().task_threads, clock, workers))
         quota, task_metrics = CopyQuota(settings, clock, metrics), TaskMetrics(metrics, self._figures)
-        self._shared = Shared(
-            remote_logs, settings, copiers, self.expirers, looks, quota, task_metrics, chance, describe, generation
-        )
+        pools = copiers, self.expirers, looks
+        self._shared = Shared(remote_logs, settings, *pools, quota, task_metrics, chance, describe, generation, twins)
+        self._looking = Retries("the check of the remote store", settings)
+        watcher = Worker("remote-twin-watch", self._look_for_twin, clock, workers=workers)
         self._scanner = Worker("remote-scanner", self._scan, clock, workers=workers)
-        self._workers = [*copiers.workers, *self.expirers.workers, *looks.pool.workers, self._scanner]
+        self._workers = [watcher, *copiers.workers, *self.expirers.workers, *looks.pool.workers, self._scanner]
         idle = "RemoteLogManagerTasksAvgIdlePercent"
         metrics.gauge("kafka.log.remote", "RemoteLogManager", idle, lambda: copiers.idle_share)
 
@@ -81,8 +84,16 @@ class RemoteTasks:
             worker.join(max(deadline_ms - self._clock.monotonic_ms(), 10))
 
     def problems(self) -> list[str]:
-        """The last error of each partition whose jobs fail, or of which a read has found damage."""
-        return [problem for jobs in self._jobs.values() if (problem := jobs.problem) is not None]
+        """A twin; or else the last error of each partition, from its jobs or a read, and that of the store."""
+        if (twin := self._shared.twins.problem) is not None:
+            return [twin]
+        return list(filter(None, [*(jobs.problem for jobs in self._jobs.values()), self._looking.problem]))
+
+    def _look_for_twin(self) -> float:
+        """Has its own thread, since a twin waits only so long. It also shows an idle broker that the store is down."""
+        with self._looking.attempt():
+            self._shared.twins.look()
+        return self._shared.twins.delay_ms if self._looking.problem is None else min(self._looking.delay_ms, LOOK_MS)
 
     def may_expire(self, tp: TopicPartition) -> bool:
         """See `LogEnvironment.may_expire`. A store that is down keeps no retention of other topics waiting."""

@@ -328,9 +328,14 @@ def test_all_disks_are_lost_and_the_backup_of_zookeeper_is_three_elections_old(s
 
 @pytest.mark.parametrize("fills", [0, 1, 3], ids=["it only starts", "it takes writes", "it passes the original"])
 def test_a_rehearsal_starts_an_old_copy_of_the_cluster_on_the_same_store(site, zookeeper, tmp_path, fills):
+    """They do not notice each other, as with an earlier release: each has a `presence` of its own."""
     it = site().create().fill()
     it.first.stop()
-    cluster = Cluster(["odradek"], tmp_path / "copy", f"{zookeeper}/{tmp_path.name}", folder_settings(it.store))
+    cluster = Cluster(
+        ["odradek"], tmp_path / "copy", f"{zookeeper}/{tmp_path.name}", folder_settings(tmp_path / "view")
+    )
+    for name in ("manifests", "intents", "data"):
+        (tmp_path / "view" / name).symlink_to(it.store / name)
     copy = Site(cluster, it.store)
     copy.restore(it.znodes())
     shutil.copytree(it.first.data, copy.first.data)

@@ -58,7 +58,7 @@ class SettingsCheck:
     def may_delete(self, config: LogConfig) -> bool:
         """Asks ZooKeeper, but not the store."""
         needed = self._generation
-        if needed is None or not self.is_current(config):
+        if needed is None or not (self._writer.leadership.is_sole() and self.is_current(config)):
             return False
         found = self._writer.leadership.generation(0)
         if found is not None and found < needed:
@@ -167,8 +167,10 @@ class LeaderTask:
             if self._needs_claim(is_tiered=True):
                 self._common = take_over(writer, self._reader)
                 self._is_tiered = True
-            is_settled = self.settings.settle(config)
-            if not is_settled and self.leadership.log.recorded_start > writer.manifest.log_start_offset:
+            is_settled, is_sole = self.settings.settle(config), self.leadership.is_sole()
+            cuts_front = self.leadership.log.recorded_start > writer.manifest.log_start_offset
+            cuts_end = self._common is not None and self._common < writer.manifest.end_offset
+            if (cuts_front and not is_settled) or ((cuts_front or cuts_end) and not is_sole):
                 self.settings.refuse_doubted()
                 return
             if self._common is not None:

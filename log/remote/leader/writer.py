@@ -51,6 +51,8 @@ class Leadership:
     """Ask the controller for this leader epoch. Does not block."""
     generation: Callable[[int], int | None]
     """Raise the generation of the settings in ZooKeeper to at least this, and return it. None without a response."""
+    is_sole: Callable[[], bool]
+    """Whether no copy of the cluster is found to use the store, after a look for one. Does not block."""
     unclean_epoch: int = -1
     """That of the last unclean election that this replica knows of."""
 

@@ -3,6 +3,7 @@
     manifests/CLUSTER/TOPIC/TOPIC_ID/PARTITION.json
     intents/CLUSTER/TOPIC/TOPIC_ID/PARTITION.json
     data/CLUSTER/TOPIC_ID/PARTITION/NAME/FILE
+    presence/CLUSTER/latest.json
 
 Objects below `data` never change. A NAME is `LABEL-EPOCH-RANDOM`: a segment's base offset, `page` or `displaced`, and
 the leader epoch of its writer.
@@ -18,7 +19,7 @@ from urllib.parse import quote, unquote
 from odradek.log.remote.store.interface import Store
 from odradek.timer.chance import Chance
 
-MANIFESTS, INTENTS = "manifests", "intents"
+MANIFESTS, INTENTS, PRESENCE = "manifests", "intents", "presence"
 PAGE, DISPLACED = "page", "displaced"
 INDEX_FILE, SNAPSHOT_FILE, LIST_FILE = "index", "snapshot", "segments.json"
 
@@ -75,6 +76,10 @@ def manifests_prefix(cluster_id: str, topic: str | None = None, kind: str = MANI
 
 def data_prefix(cluster_id: str, topic_id: bytes | None = None) -> str:
     return f"data/{_escaped(cluster_id)}/" + ("" if topic_id is None else f"{id_text(topic_id)}/")
+
+
+def presence_key(cluster_id: str) -> str:
+    return f"{PRESENCE}/{_escaped(cluster_id)}/latest.json"
 
 
 def part_file(number: int) -> str:

@@ -32,7 +32,7 @@ from odradek.client.times import config_value
 from odradek.log.files.properties_text import parse_properties
 from odradek.log.remote.reader import Reader
 from odradek.log.remote.store.interface import Store, StoreError
-from odradek.log.remote.store.layout import Place, id_text
+from odradek.log.remote.store.layout import PRESENCE, Place, clusters, id_text
 from odradek.log.remote.store.opening import PATIENCE_MS, SETTING, location_of, open_store, options_in
 from odradek.network.config_providers import is_provider_key, resolve
 from odradek.timer.chance import SystemChance
@@ -121,7 +121,7 @@ def _partition_options(function: F) -> F:
         "--partition", "-p", "partitions", type=click.IntRange(0), multiple=True, help="Only this one. Repeatable."
     )(function)
     function = click.option("--topic-id", metavar="ID", help="Select the topic by its id.")(function)
-    return click.argument("topic")(_store_options(function))
+    return _store_options(function)
 
 
 @contextmanager
@@ -132,6 +132,7 @@ def _selected(options: Mapping[str, Any]) -> Iterator[tuple[Store, list[Place]]]
 
 
 @command.command("rebuild")
+@click.argument("topic")
 @_partition_options
 @click.option("--allow-gaps", is_flag=True, help="Give up the offsets that no intact segment has. Readers skip them.")
 @click.option("--dry-run", is_flag=True, help="Show the result, without changing anything.")
@@ -146,18 +147,30 @@ def rebuild(allow_gaps: bool, dry_run: bool, **options: Any) -> None:
 
 
 @command.command("accept")
+@click.argument("topic", required=False)
 @_partition_options
 @click.option("--force", is_flag=True, help="Do not ask for confirmation.")
 def accept(force: bool, **options: Any) -> None:
-    """Let the leaders of TOPIC delete again, after ZooKeeper has gone back to an earlier state.
+    """Let a cluster delete again, after a copy of it has used the store, or ZooKeeper has gone back.
 
-    It shows how the settings differ from the last ones that the store has seen. Correct the topic's configs first.
+    Stop the copy first. With TOPIC, it also shows and accepts how the topic's settings differ from the last ones that
+    the store has seen. Correct its configs first.
     """
+    if options["topic"] is None:
+        if options["topic_id"] or options["partitions"]:
+            raise CommandError("--topic-id and --partition need a TOPIC", exit_code=2)
+        with opened(store_settings(options["url"], options["store_config"])) as store:
+            chosen = [options["cluster_id"]] if options["cluster_id"] else clusters(store, f"{PRESENCE}/")
+            if not recovery.accept_sole_use(store, chosen, force):
+                note("No cluster has met a copy of itself in this store. To accept a topic's settings, name the topic.")
+        return
     with _selected(options) as (store, places):
+        recovery.accept_sole_use(store, [places[0].cluster_id], force)
         recovery.accept(store, places, force)
 
 
 @command.command("displace")
+@click.argument("topic")
 @_partition_options
 @click.option("--force", is_flag=True, help="Do not ask for confirmation.")
 def displace(force: bool, **options: Any) -> None:

@@ -13,6 +13,7 @@ from odradek.cli.terminal.output import note, rows, warn
 from odradek.client.errors import CommandError
 from odradek.log.remote.intent import Intent, accept_settings, allow_displacing, changes_of, load_intent
 from odradek.log.remote.manifest_format import load
+from odradek.log.remote.presence import end_contest, is_contested
 from odradek.log.remote.rebuilding import Rebuild, plan_rebuild
 from odradek.log.remote.store import layout
 from odradek.log.remote.store.interface import Conflict, Store, is_name
@@ -88,12 +89,24 @@ def _figures(plan: Rebuild) -> list[object]:
     return [plan.place.partition, before, manifest.log_start_offset, manifest.end_offset, len(manifest.segments)]
 
 
+def accept_sole_use(store: Store, cluster_ids: Collection[str], force: bool) -> bool:
+    """Ends the standstill of those clusters that have met a twin, and returns whether there were any."""
+    contested = sorted(each for each in cluster_ids if is_contested(store, each))
+    for each in contested:
+        note(f"Cluster {each} and a copy of it may both have used this store, so neither uploads or deletes.")
+        note("The one that goes on applies its own retention, and removes the topics that it has deleted.")
+        _confirm("Is the other one stopped for good, or on a store of its own?", force)
+        end_contest(store, each)
+        note(f"The brokers of cluster {each} go on.")
+    return bool(contested)
+
+
 def accept(store: Store, places: list[Place], force: bool) -> None:
     """Only the settings that were shown are accepted. Raises CommandError and StoreError."""
     found = {place: load_intent(store, place) for place in places}
     doubted = {place: recorded for place, recorded in found.items() if recorded.intent.doubted is not None}
     if not doubted:
-        note(f"No leader of {places[0].topic} doubts its settings; nothing was changed.")
+        note(f"No leader of {places[0].topic} doubts its settings.")
         return
     rows(["PARTITION", "SETTINGS"], [[place.partition, changes_of(it.intent)] for place, it in doubted.items()])
     _confirm("Delete records by these settings?", force)

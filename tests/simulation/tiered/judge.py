@@ -356,7 +356,7 @@ class Judge:
         """The objects that no manifest of an existing topic names. A late probe's stays until the next start."""
         needed = set().union(*(self.named_by(tree) for tree in self.trees.values() if self.exists(tree)))
         needed |= {tree.place.intent_key for tree in self.trees.values() if self.exists(tree)}
-        return sorted(key for key in self._objects.keys() - needed if not key.startswith(_PROBES))
+        return sorted(key for key in self._objects.keys() - needed if not key.startswith((_PROBES, "presence/")))
 
     def current(self, partition: TopicPartition) -> Tree | None:
         return self.trees.get((self.topic_id(partition.topic), partition.partition))

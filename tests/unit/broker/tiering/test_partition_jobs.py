@@ -41,6 +41,7 @@ class Broker:
             SeededChance("broker"),
             lambda topic: (1, {}),
             lambda tp, lowest: replica._generation(lowest),
+            SimpleNamespace(has_twin=False, is_sole=lambda: True),
         )
 
     def jobs(self, wait=None):

@@ -51,6 +51,7 @@ class Replica:
             partial(setattr, self, "is_serving"),
             partial(setattr, self, "wanted_epoch"),
             self._generation,
+            lambda: True,
             epoch if is_unclean else -1,
         )
         self.task = LeaderTask(self.remote, self.logs.reader, leadership, self.chance, self._count)
