@@ -46,9 +46,8 @@ def handle(call: Call[OffsetForLeaderEpochRequest]) -> OffsetForLeaderEpochRespo
     everything = authorizer.authorize(
         connection, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME, explicit=False
     )
-    full_disks = call.broker.replica_manager.full_disks
-    if everything and full_disks and not call.request.topics and (notice := carried(call.request, DiskNotice)):
-        duties = full_disks.take_notice(call.request.replica_id, notice)
+    if everything and not call.request.topics and (notice := carried(call.request, DiskNotice)):
+        duties = call.broker.replica_manager.take_disk_notice(call.request.replica_id, notice)
         return OffsetForLeaderEpochResponse(unknown_tags=tags_of(duties))
     topics = []
     for topic in call.request.topics:

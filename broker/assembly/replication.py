@@ -16,6 +16,7 @@ from odradek.broker.replication.follower.metrics import fetcher_meter
 from odradek.broker.replication.follower.rebuilds import Rebuilds
 from odradek.broker.replication.health.full_disks import FullDisks
 from odradek.broker.replication.health.reports import Reporter
+from odradek.broker.replication.health.slow_disks import SlowDisks
 from odradek.broker.replication.isr.alter_partition import AlterPartitionManager
 from odradek.broker.replication.isr.zk_isr import ZkIsrManager
 from odradek.broker.replication.leader.missed_starts import MissedStarts
@@ -164,6 +165,11 @@ def _connect_controller(manager: ReplicaManager, reporter: Reporter, scheduler: 
         lambda: manager.controller_epoch,
         is_essential,
     )
+    manager.slow_disks = SlowDisks(
+        manager.partitions, reporter, scheduler, manager.clock, lambda: manager.controller_epoch
+    )
+    for path in manager.log_manager.log_dirs:
+        manager.log_manager.env.disks[path].sync_history.on_slow = manager.slow_disks.engage
 
 
 def _connect(

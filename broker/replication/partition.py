@@ -512,11 +512,12 @@ class Partition(LeaderSyncs):
         return log.maybe_increment_high_watermark(candidate) is not None
 
     def _is_near(self, replica: RemoteReplica) -> bool:
-        """Whether a replica outside the ISR is alive and caught up."""
+        """Whether a replica outside the ISR is caught up, and may join it."""
         assert self.log is not None
         environment = self.environment
         now_ms, lag_ms = environment.clock.wall_ms(), environment.lag_time_max_ms
-        return replica.is_caught_up(self.log.log_end_offset, now_ms, lag_ms) and environment.is_alive(replica.broker_id)
+        is_caught_up = replica.is_caught_up(self.log.log_end_offset, now_ms, lag_ms)
+        return is_caught_up and environment.may_join_isr(self, replica.broker_id)
 
     def end_sync(self) -> bool:
         """Under `lock`: move the high watermark after a sync, and ask for the next if more has been appended.

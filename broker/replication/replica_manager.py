@@ -17,6 +17,7 @@ from odradek.broker.replication.health.full_disks import FullDisks
 from odradek.broker.replication.health.missed_news import MissedNews
 from odradek.broker.replication.health.partition_metrics import COUNTS, PartitionMetrics, counts
 from odradek.broker.replication.health.reports import Reporter
+from odradek.broker.replication.health.slow_disks import SlowDisks
 from odradek.broker.replication.health.stalls import hosted_in
 from odradek.broker.replication.leader.awaited_followers import AwaitedFollowers
 from odradek.broker.replication.leader.deletions import delete_and_store
@@ -49,6 +50,7 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.entry import VerificationGuard
 from odradek.log.records.append_types import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.replica_tags import DiskNotice, Duties
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import Metrics
@@ -126,7 +128,8 @@ class ReplicaManager:
         self._checkpoints_due: set[str] = set()  # lock-free: single operations, and a checkpoint may be repeated
         self.reporter: Reporter | None = None
         self.full_disks: FullDisks | None = None
-        """Both are set where there is a channel to the controller."""
+        self.slow_disks: SlowDisks | None = None
+        """All three are set where there is a channel to the controller."""
         self.log_dir_moves = LogDirMoves(config, partitions, log_manager, delayed.check_all, clock, metrics, workers)
         metrics.gauges_together("kafka.server", "ReplicaManager", COUNTS, partial(counts, partitions))
 
@@ -214,6 +217,18 @@ class ReplicaManager:
             when_free(partition, partition.recheck_high_watermark)
 
     # ------------------------------------------------------------------ partitions
+
+    def take_disk_notice(self, follower: int, notice: DiskNotice) -> Duties:
+        """Act on what a follower says of its disks' speed or space."""
+        if notice.sync_ms < 0 and self.full_disks is not None:
+            return self.full_disks.take_notice(follower, notice)
+        if notice.sync_ms >= 0 and self.slow_disks is not None:
+            self.slow_disks.take_notice(follower, notice)
+        return Duties()
+
+    def may_join_isr(self, partition: Partition, follower: int) -> bool:
+        """Whether a follower that has caught up is alive, and not kept out for a slow disk."""
+        return self.is_alive(follower) and not (self.slow_disks and self.slow_disks.keeps_out(partition, follower))
 
     def is_alive(self, broker_id: int) -> bool:
         return self.metadata_cache.is_alive(broker_id)

@@ -7,20 +7,20 @@ only as far as that helps the partition.
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from dataclasses import replace
 from typing import Final
 
-from odradek.controller.context import ControllerContext
 from odradek.controller.elections.rules import Election
 from odradek.controller.events.core import ControllerCore
+from odradek.controller.partitions.handovers import succeeded, take_handovers
 from odradek.controller.partitions.reassignment import Reassignment
 from odradek.controller.partitions.restores import void_reported
 from odradek.controller.state_machines.partitions import one_by_one
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.zk.znodes.payloads import NO_LEADER, PartitionState
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.replica_tags import EpochWish, Handover, History, Report, Reports
+from odradek.network.protocol.replica_tags import EpochWish, History, Report, Reports
 
 logger = logging.getLogger("controller.broker_changes")
 
@@ -40,7 +40,7 @@ def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, 
     )
     stalled = [TopicPartition(each.topic, each.partition) for each in reports.stalled]
     _remove_from_isr(core, [PartitionReplica(each, broker) for each in _take_stalls(core, broker, stalled)])
-    _take_handovers(core, broker, reports.handovers)
+    take_handovers(core, broker, reports.handovers)
     changed: list[TopicPartition] = []
     outdated: list[TopicPartition] = []
     leaving: list[PartitionReplica] = []
@@ -169,31 +169,3 @@ def _take_stalls(core: ControllerCore, broker: int, stalled: Collection[TopicPar
         logger.warning("Removing replica %d from the ISR of %s: its log directory is stalled", broker, names)
     core.partitions.change(led, PartitionStatus.ONLINE, one_by_one(hand_over))
     return followed
-
-
-def _take_handovers(core: ControllerCore, broker: int, handovers: Iterable[Handover]) -> None:
-    """A leader whose disk is full hands its partitions to replicas with room, which it names, and leaves their ISRs.
-
-    An outdated handover is ignored. The leader repeats it for as long as it applies.
-    """
-    context, wishes = core.context, {TopicPartition(each.topic, each.partition): each for each in handovers}
-
-    def elect(partition: TopicPartition, state: PartitionState | None) -> Election:
-        wish = wishes[partition]
-        if state is None or (state.leader, state.leader_epoch) != (broker, wish.leader_epoch):
-            return Election(None)
-        able = context.online_replicas(partition).intersection(wish.successors, state.isr)
-        if context.is_queued_for_deletion(partition.topic) or not context.ballots.can_commit(partition, able):
-            return Election(None)
-        return succeeded(context, partition, state, next(filter(able.__contains__, context.replicas(partition))))
-
-    if granted := [each for each in wishes if elect(each, context.leadership.get(each)).state is not None]:
-        logger.warning("Moving the leadership of %s from broker %d: its disk is full", list(map(str, granted)), broker)
-        core.partitions.change(granted, PartitionStatus.ONLINE, one_by_one(elect))
-
-
-def succeeded(context: ControllerContext, partition: TopicPartition, state: PartitionState, successor: int) -> Election:
-    """The leader leaves the ISR, and follows its successor."""
-    isr = tuple(each for each in state.isr if each != state.leader)
-    elected = replace(state, leader=successor, isr=isr, leader_epoch=state.leader_epoch + 1)
-    return Election(elected, tuple(sorted(context.online_replicas(partition, or_shutting_down=True))))

@@ -13,10 +13,11 @@ from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from enum import Enum
 from functools import partial
-from typing import Any, Final, NamedTuple, cast
+from typing import Any, Final, cast
 
 from odradek.log.directory.admission import CHECK_MS, GO, HEALTHY, HUNG_MS, READERS, RULES, SLOW_MS, Admission, Use
 from odradek.log.directory.files import DirectoryFiles
+from odradek.log.directory.sync_speed import SyncHistory
 from odradek.platform.disk import awaited, watched
 from odradek.platform.files import fs
 from odradek.timer.clock import Clock, SystemClock
@@ -32,17 +33,6 @@ _PATIENCE_MS: Final = 400
 """How long a call may have lasted before `submit` stops waiting."""
 _DRAIN_MS: Final = 5_000
 _REMEMBERED_BLOCKS: Final = 64
-_REMEMBERED_SYNCS: Final = 64
-
-
-class SyncTime(NamedTuple):
-    """A successful sync that a write or a follower has waited for."""
-
-    ended_ms: int
-    """By the monotonic clock."""
-    took_ms: float
-    is_round: bool
-    """True for one write and sync of the journal. A log's own sync may have made several calls, or a large one."""
 
 
 class Lane(Enum):
@@ -121,8 +111,7 @@ class LogDir(DirectoryFiles):
         """Lock-free: `update` replaces it as a whole."""
         self.appended = 0
         """The bytes that have been appended to its logs. Lock-free: a race would only miscount one append."""
-        self.sync_times: deque[SyncTime] = deque(maxlen=_REMEMBERED_SYNCS)
-        """The latest, oldest first. Lock-free: it gets single appends, and readers copy it."""
+        self.sync_history = SyncHistory()
         self.prefixes: tuple[str, ...] = ()
         """The beginnings of the paths of its files, with and without symbolic links."""
         self.late_keys: Counter[Hashable] = Counter()
@@ -163,11 +152,11 @@ class LogDir(DirectoryFiles):
         """Whether a call that hangs is noticed, and its event loop taken over."""
         return self._has_threads
 
-    def note_sync(self, began_ns: int, *, is_round: bool) -> float:
-        """Add a sync that ends now to `sync_times`, and return its milliseconds."""
+    def note_sync(self, began_ns: int) -> float:
+        """Add an awaited sync that ends now to `sync_history`, and return its milliseconds."""
         now_ns = self._surroundings.clock.monotonic_ns()
         took_ms = (now_ns - began_ns) / 1_000_000
-        self.sync_times.append(tuple.__new__(SyncTime, (now_ns // 1_000_000, took_ms, is_round)))
+        self.sync_history.note(now_ns // 1_000_000, took_ms)
         return took_ms
 
     def fail(self) -> bool:

@@ -117,7 +117,7 @@ class SyncRounds:
         return unsynced
 
     def _note_round(self, began_ns: int) -> None:
-        took_ms = self._directory.note_sync(began_ns, is_round=True)
+        took_ms = self._directory.note_sync(began_ns)
         self._env.flush_times.update(took_ms)
         self._since_quick = 0 if took_ms < QUICK_MS else self._since_quick + 1
         self._since_halting = 0 if took_ms >= HALTING_MS else self._since_halting + 1
@@ -151,7 +151,7 @@ class SyncRounds:
             log.join_journal(journal)
         else:
             log.sync()
-        self._directory.note_sync(began_ns, is_round=False)
+        self._directory.note_sync(began_ns)
 
 
 def _call(calls: list[Synced]) -> None:

@@ -167,12 +167,14 @@ class EpochWish(Struct):
 
 
 class Handover(Struct):
-    """From the leader in `leader_epoch`, whose disk is full. The `successors` have room, and all its records."""
+    """From the leader in `leader_epoch`, whose disk is full or slow. The `successors` have room, and quick disks."""
 
     topic: str = string()
     partition: int = int32()
     leader_epoch: int = int32()
     successors: list[int] = array(int32)
+    must_drain: bool = boolean(tag=0)
+    """It still takes writes, so the successors may lack some of its records."""
 
 
 class DrainOutcome(IntEnum):
@@ -276,7 +278,10 @@ class FullReplica(Struct):
 
 
 class DiskNotice(Message, flexible=0):
-    """From a follower to its leader, at least every second while one of its disks is nearly full."""
+    """From a follower to its leader, at least every second while one of its disks is nearly full.
+
+    A notice with `sync_ms` is about the speed of its disks instead, and has none of the fields about space.
+    """
 
     replicas: list[FullReplica] = array(FullReplica)
     tightest_directory: str = string()
@@ -284,6 +289,9 @@ class DiskNotice(Message, flexible=0):
     spare_bytes: int = int64()
     """How much that directory can still copy."""
     file_system: str = string()
+    sync_ms: int = int32(default=-1, tag=0)
+    is_slow: bool = boolean(tag=1)
+    """Whether its syncs have stayed slow."""
 
 
 class Duty(IntEnum):

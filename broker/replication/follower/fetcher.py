@@ -29,6 +29,7 @@ from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.rebuilds import Finish, Rebuilds
 from odradek.broker.replication.follower.room import Room
 from odradek.broker.replication.follower.session import Answer
+from odradek.broker.replication.follower.speed_notices import SpeedNotices
 from odradek.broker.replication.follower.syncs import FollowerSyncs
 from odradek.broker.replication.follower.truncation.alignment import Alignment, Diverged
 from odradek.broker.replication.follower.truncation.copies import Copies, ReadBatches
@@ -139,6 +140,7 @@ class ReplicaFetcher:
         self._rebuilt: deque[tuple[TopicPartition, int, Finish]] = deque()  # lock-free: single appends and pops
         self._reserves = side.partitions.availability.disks.reserves
         self._room = Room(followed, leader, side.partitions.availability, partition_max_bytes, self._worker.wake)
+        self._speed_notices = SpeedNotices(leader, side.partitions.availability.disks)
         self._failed = failed
         self._clock = clock
         self._backoff_ms = backoff_ms
@@ -260,6 +262,8 @@ class ReplicaFetcher:
             self._worker.wake()
         if self._reserves.is_tight:
             self._room.begin_round(self._clock.monotonic_ms())
+        if (now_ms := self._clock.monotonic_ms()) >= self._speed_notices.due_ms:
+            self._speed_notices.send(now_ms)
         limit_ms = max(0, retries.due[0] - self._clock.monotonic_ms()) if retries.due else None
         self._leader.wait_limit_ms = limit_ms
         fetched = self._fetch()

@@ -147,7 +147,7 @@ class Reporter:
         return self.is_heard and controller_epoch != self._ignoring_epoch
 
     def hand_over(self, handovers: list[Handover], controller_epoch: int) -> None:
-        """Does not block. One thread calls this, again and again, so it does nothing while a request is under way."""
+        """Does not block. Its callers repeat it, so it does nothing while a request is under way."""
 
         def request(_: int) -> AlterPartitionRequest:
             return self._carrying(Reports(broker_epoch=self._broker_epoch(), handovers=handovers))

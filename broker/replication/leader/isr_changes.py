@@ -7,7 +7,7 @@ proposals are submitted and purgatories checked after it is released.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 
 from odradek.broker.replication.availability import allowed_lag_ms, when_free
@@ -70,23 +70,23 @@ def update_follower(
 
 
 def _may_join(partition: Partition, replica: RemoteReplica) -> bool:
-    """It is alive, and has all that is committed and all from before this leader epoch."""
+    """Whether it is wanted, and has all that is committed and all from before this leader epoch."""
     log = partition.leader_log()
     if log is None or partition.leader_epoch_start_offset is None or replica.is_paused:
         return False
     if replica.log_end_offset < max(log.high_watermark, partition.leader_epoch_start_offset):
         return False
-    return partition.environment.is_alive(replica.broker_id)
+    return partition.environment.may_join_isr(partition, replica.broker_id)
 
 
-def maybe_shrink_isr(partition: Partition) -> None:
-    """Propose to drop the members that have not been caught up for `replica.lag.time.max.ms`."""
+def maybe_shrink_isr(partition: Partition, also: Iterable[int] = ()) -> None:
+    """Propose to drop the members that have not been caught up for `replica.lag.time.max.ms`, and those in `also`."""
     with partition.lock:
         log = partition.leader_log()
         if log is None:
             return
         isr = partition.isr_state.isr
-        out_of_sync = _out_of_sync(partition, log)
+        out_of_sync = _out_of_sync(partition, log) | set(also).intersection(isr)
         if not out_of_sync:
             return
         pending = propose(partition, IsrEvent.LAGGED, tuple(member for member in isr if member not in out_of_sync))

@@ -50,6 +50,9 @@ class Environment:
         meter = SimpleNamespace(mark=lambda n=1: None)
         self.isr_meters = SimpleNamespace(expands=meter, shrinks=meter, failed=meter)
 
+    def may_join_isr(self, partition, follower):
+        return self.is_alive(follower)
+
     def is_alive(self, broker_id: int) -> bool:
         return broker_id in self.alive
 

@@ -65,6 +65,9 @@ class Broker:
         self.delayed: Any = SimpleNamespace(num_delete_records=0, check_all=lambda tp: None)
         self.isr_meters: Any = None
 
+    def may_join_isr(self, partition, follower):
+        return self.is_alive(follower)
+
     def is_alive(self, broker_id: int) -> bool:
         return True
 
