@@ -63,12 +63,13 @@ def test_both_keep_still_until_the_copy_is_stopped_and_that_is_accepted(twins):
     before, starts = contents(original.store), [local_start(each.first, TOPIC) for each in twins]
     for each in twins:
         each.fill(is_tiered=False)
-    assert original.remote("accept", TOPIC).code == 130
+    assert [original.remote("accept", *topic).code for topic in ((), (TOPIC,))] == [130, 130]
     time.sleep(STILL_S)
     assert (contents(original.store), [local_start(each.first, TOPIC) for each in twins]) == (before, starts)
 
     copy.first.stop()
     assert original.remote(*original.advice("accept"), "--force").code == 0
+    assert "No cluster has met a copy" in (again := original.remote("accept")).out + again.err
     eventually(lambda: original.health().code == 0, lambda: original.health().out)
     assert original.fill().stored() == original.values
     original.cluster.delete_topic(TOPIC)
