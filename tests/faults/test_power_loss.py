@@ -1,6 +1,7 @@
 """Broker processes on a loop device that loses its power, or whose syncs fail, keep what they have acknowledged."""
 
 import os
+import subprocess
 from contextlib import ExitStack
 
 import pytest
@@ -10,6 +11,7 @@ from tests.support import wire
 from tests.support.cluster import SYNCS, running_cluster
 from tests.support.disks import LoopDisk, fill, small_file_system
 from tests.support.polling import eventually
+from tests.support.prerequisites import require
 from tests.support.releases import CATALOGS_RELEASE, run_from, source_of
 from tests.support.replication import IdempotentLoad, read_back, wait_in_sync
 
@@ -95,6 +97,7 @@ def test_a_retry_that_is_acknowledged_after_a_failed_sync_survives_a_remount(mou
     values = [*VALUES[:2], bytes(range(256)) * 3_000]
     batches = [wire.batch([each], producer_id=7, producer_epoch=0, base_sequence=n) for n, each in enumerate(values)]
     assert [wire.produce(broker, topic, each).error_code for each in batches[:2]] == [ErrorCode.NONE] * 2
+    subprocess.run([require("fstrim"), disk.path], check=True)  # all free blocks go back to the pool
     ballast = fill(pool)
     with pytest.raises((OSError, AssertionError)):
         assert wire.produce(broker, topic, batches[2]).error_code == ErrorCode.NONE

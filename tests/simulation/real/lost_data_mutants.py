@@ -230,6 +230,6 @@ def a_leader_commits_without_its_disk(patch):
     patch.setattr(LeaderSyncs, "_reached_by_disk", lambda self, log, run=None: log.local.end)
 
 
-@mutation(Invariant.DURABILITY, power_cuts.replicas_that_lose_power_together_keep_what_they_acknowledged)
+@mutation(Invariant.COMPLETE_ISR, power_cuts.replicas_that_lose_power_together_keep_what_they_acknowledged)
 def a_follower_fetches_on_without_its_disk(patch):
     patch.setattr(FollowerSyncs, "sync", lambda self: [])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.brokers import SYNCS
 from tests.simulation.real.lost_data import script
 
@@ -38,7 +39,10 @@ def replicas_that_lose_power_together_keep_what_they_acknowledged(site):
         site.produce(30)
         leader = site.state.leader
         _cut_power(site, 4, 1, 2, 3)
-        site.start(*sorted({1, 2, 3} - {leader}), 4)
+        site.start(*(followers := sorted({1, 2, 3} - {leader})))
+        if short := [each for each in followers if site.stored(each, "*.log") != site.values]:
+            raise InvariantBroken(Invariant.COMPLETE_ISR, f"brokers {short} lack acknowledged records")
+        site.start(4)
         site.produce(2)  # or the former leader could still claim its records
         site.start(leader)
     site.check_whole(1, 2, 3)
