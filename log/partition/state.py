@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 
 from odradek.log.config import LogConfig
+from odradek.log.directory.admission import REFUSE, Use
 from odradek.log.errors import (
     CorruptRecordError,
     LostFileError,
@@ -284,7 +285,7 @@ class LogBase:
     @property
     def has_failed(self) -> bool:
         """Whether its log directory has failed. It goes offline a little later."""
-        return self.offline or self.local.log_dir.state.has_failed
+        return self.offline or self.local.log_dir.admit(Use.FOLLOW) is REFUSE
 
     # ---- errors
 

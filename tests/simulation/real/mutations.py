@@ -30,7 +30,7 @@ from odradek.log.cleaner.offset_map import OffsetMap
 from odradek.log.cleaner.survivors import RetentionRules
 from odradek.log.files import checkpoint
 from odradek.log.management import moves
-from odradek.log.partition import durability, leader_appends, producer_replay
+from odradek.log.partition import durability, journaling, leader_appends, producer_replay
 from odradek.log.partition.local import local_log
 from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.partition.partition_log import PartitionLog
@@ -105,7 +105,7 @@ def recovery_forgets_the_producers(patch: Patch) -> None:
 @mutation(Invariant.DURABILITY, ONE_BROKER)
 def names_are_not_synced(patch: Patch) -> None:
     """Of new segments and directories: what is in them is on the disk, and nothing leads to it."""
-    for module in (local_log, durability, swap, checkpoint):
+    for module in (local_log, durability, journaling, swap, checkpoint):
         patch.setattr(module, "fsync_directory", lambda path: None)
 
 

@@ -106,6 +106,7 @@ class LeadingBroker:
         self.traffic = ReplicaTraffic(
             partitions, ReplicationThrottles(config, self.clock, self.metrics), replica_metrics
         )
+        self.action_queue = ActionQueue()
         self.manager = ReplicaManager(
             config,
             clock=self.clock,
@@ -120,7 +121,7 @@ class LeadingBroker:
             selector=None,
             replica_metrics=replica_metrics,
             metrics=self.metrics,
-            action_queue=ActionQueue(),
+            action_queue=self.action_queue,
         )
         self.alive(1, 2)
         self.answers: list[dict[TopicPartition, AppendResult]] = []

@@ -46,7 +46,7 @@ class Server(LeadingBroker):
             isolation=Isolation(),
             quotas=SimpleNamespace(is_active=False),
             replica_manager=self.manager,
-            action_queue=self.manager._action_queue,
+            action_queue=self.action_queue,
         )
 
     def _authorize(self, connection, operation, resource, name, explicit=True):
@@ -55,7 +55,7 @@ class Server(LeadingBroker):
         return connection.principal not in self.denied
 
     def settle(self):
-        self.manager._action_queue.run()
+        self.action_queue.run()
 
     def pass_time(self, ms):
         self.clock.advance(ms)
