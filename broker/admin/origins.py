@@ -30,10 +30,11 @@ logger = logging.getLogger("broker.admin.origins")
 class OriginAdmin:
     """The origins in ZooKeeper. Its methods wait for ZooKeeper, and take valid topic names."""
 
-    def __init__(self, zk: ZkClient, filling: dict[str, bytes]) -> None:
-        """`filling` is kept current: it has the id of each topic that is being filled."""
+    def __init__(self, zk: ZkClient, filling: dict[str, bytes], copies: set[str]) -> None:
+        """It keeps `filling` and `copies` of the logs' environment current."""
         self._zk = zk
         self._filling = filling
+        self._copies = copies
         self._applying = TracedLock()
 
     def read(self, topics: Sequence[str]) -> dict[str, Origin]:
@@ -42,6 +43,8 @@ class OriginAdmin:
             return {}
         with self._applying:  # else what was read first could be applied last
             found = read_origin_znodes(self._zk, topics)
+            self._copies.update(found)
+            self._copies.difference_update(set(topics) - found.keys())
             for topic in topics:
                 if topic in found and found[topic].origin.is_filling:
                     self._filling[topic] = found[topic].copy_id

@@ -58,7 +58,8 @@ def start_administration(
     view = ConfigView(config, context.has_kafka4)
     source = make_producer_id_source(config, channel, zk, scheduler, lambda: context.broker_epoch)
     producer_ids = ProducerIdManager(source, scheduler, context.clock)
-    origins = OriginAdmin(zk, context.replica_manager.log_manager.env.filling)
+    logs = context.replica_manager.log_manager.env
+    origins = OriginAdmin(zk, logs.filling, logs.copies)
     return Administration(topics, creation, configs, view, origins, ShareGroupSettings(config), producer_ids)
 
 

@@ -65,8 +65,8 @@ class Bounds(NamedTuple):
 class Span(NamedTuple):
     """Whole batches of the log, which end at `last_offset`.
 
-    `skipped` are the ranges up to there that have nothing to deliver: gaps between batches, transaction markers and
-    aborted batches. `records` is None if that is all there is.
+    `skipped` are the ranges up to there that have nothing to deliver: gaps between batches, transaction markers, and
+    aborted and empty batches. `records` is None if that is all there is.
     """
 
     records: LogFileRange | MemoryRange | None
@@ -280,6 +280,7 @@ class _Header(NamedTuple):
     end_position: int
     attributes: int
     producer_id: int
+    is_empty: bool = False
 
 
 def span_of(
@@ -307,7 +308,10 @@ def span_of(
             _skip(skipped, following, batch.first_offset - 1)
             following = batch.first_offset
         is_control, is_transactional = batch.attributes & CONTROL_MASK != 0, batch.attributes & TRANSACTIONAL_MASK != 0
-        if is_hidden(waiting, open_ids, batch.last_offset, batch.producer_id, is_control, is_transactional):
+        if (
+            is_hidden(waiting, open_ids, batch.last_offset, batch.producer_id, is_control, is_transactional)
+            or batch.is_empty
+        ):
             _skip(skipped, following, batch.last_offset)
         elif following > last:
             break
@@ -340,7 +344,7 @@ def _headers(records: LogFileRange | MemoryRange, first: int) -> Iterator[_Heade
                 chunk = pread_fully(records.fd, size, records.position + position).ljust(HEADER_SIZE, b"\0")
             chunk_position = position
         fields = HEADER.unpack_from(chunk, position - chunk_position)
-        offset, length, _, magic, _, attributes, last_delta, _, _, producer_id, _, _, _ = fields
+        offset, length, _, magic, _, attributes, last_delta, _, _, producer_id, _, _, count = fields
         if records.size - position < LOG_OVERHEAD + max(length, MIN_COUNTED_SIZE):
             return
         if length < MIN_COUNTED_SIZE:
@@ -349,4 +353,4 @@ def _headers(records: LogFileRange | MemoryRange, first: int) -> Iterator[_Heade
         if magic < 2:
             yield _Header(first, offset, position, 0, -1)
         else:
-            yield _new(_Header, (offset, offset + last_delta, position, attributes, producer_id))
+            yield _new(_Header, (offset, offset + last_delta, position, attributes, producer_id, not count))

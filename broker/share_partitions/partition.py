@@ -35,6 +35,7 @@ from odradek.broker.share_partitions.window import AcquisitionLock, Run, Window
 from odradek.log.directory.watch import DiskWatch
 from odradek.log.errors import OffsetOutOfRangeError
 from odradek.log.files.file_range import LogFileRange, MemoryRange
+from odradek.log.records.batch import MAX_INT32
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import SystemClock
@@ -403,7 +404,8 @@ class SharePartition:
     def unstored(self, state_epoch: int, leader_epoch: int) -> StateChange:
         window = self._window
         batches = window.changed_after(self._sync.stored)
-        return StateChange(state_epoch, leader_epoch, window.start, window.finished, batches)
+        finished = min(window.finished, MAX_INT32)  # a gap in the log can be wider; only the lag rests on this
+        return StateChange(state_epoch, leader_epoch, window.start, finished, batches)
 
     def on_progress(self) -> None:
         with self._lock:

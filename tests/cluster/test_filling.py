@@ -16,6 +16,7 @@ from odradek.network.protocol.replica_tags import carried, tags_of
 from tests.contract.test_acls import creation
 from tests.reference import kafka
 from tests.support import secured, wire
+from tests.support.batches import iter_batches
 from tests.support.cluster import running_cluster
 from tests.support.commands import run
 from tests.support.filling import ORIGIN_ID, copied, fill, fill_request, set_origin, start_request, stored_offsets
@@ -90,6 +91,19 @@ def test_producers_are_refused_until_the_opening_and_copiers_after_it(cluster):
     assert wire.produce(broker, topic, wire.batch([b"3"])).base_offset == 3
     assert stored_offsets(broker, topic) == [0, 3]
     assert origin_of(cluster, topic) == Origin(ORIGIN_ID, (3,))
+
+
+def test_no_gap_batch_is_alone_in_a_response_unless_it_leads_to_the_end(cluster):
+    topic, (broker,) = marked(cluster), cluster.brokers
+    fill(cluster, topic, 0, gap_batch(0, 2), copied(2, size=5000), gap_batch(3, FAR), copied(FAR))
+    fill(cluster, topic, FAR + 1, gap_batch(FAR + 1, FAR + 3))
+
+    def ends(offset, **options):
+        return [each.next_offset for each in iter_batches(wire.fetch(broker, topic, offset, **options).records or b"")]
+
+    assert ends(0, partition_max_bytes=1000) == [3]
+    assert ends(3)[0] == FAR + 1
+    assert (ends(FAR + 1, version=11), ends(FAR + 1, version=10)) == ([FAR + 3], [])
 
 
 def test_a_refused_transaction_leaves_no_marker(cluster):

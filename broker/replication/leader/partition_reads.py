@@ -9,6 +9,7 @@ from contextlib import suppress
 
 from odradek.broker.replication.availability import lock_for_read
 from odradek.broker.replication.leader.cold_reads import ColdRead, UnlockedRead
+from odradek.broker.replication.leader.gap_reads import offset_behind_gap
 from odradek.broker.replication.leader.isr_changes import update_follower
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.replica.remote_tier import AwaitedRead, RemoteRead, RemoteTier, remote_tier_of
@@ -109,12 +110,17 @@ def read_records(
                 return found
             place = _take(result, found, log, params, max_bytes, min_one_message)
     except OffsetMovedError:
-        return _read_remote(partition, log, params, data, max_bytes, min_one_message, result, defers)
-    result.fetch_offset_metadata = place
-    if is_progress and follower is not None:
-        update_follower(
-            partition, follower, place, follower_start, fetch_time_ms, leader_end, params.replica_epoch, log, moved
-        )
+        result = _read_remote(partition, log, params, data, max_bytes, min_one_message, result, defers)
+    else:
+        result.fetch_offset_metadata = place
+        if is_progress and follower is not None:
+            update_follower(
+                partition, follower, place, follower_start, fetch_time_ms, leader_end, params.replica_epoch, log, moved
+            )
+    if log.env.copies and (behind := offset_behind_gap(log, result, params, max_bytes)) is not None:
+        result.release()
+        later = data._replace(fetch_offset=behind, last_fetched_epoch=-1)
+        return read_records(partition, params, later, max_bytes, min_one_message, 0, False, None, defers)
     return result
 
 

@@ -114,6 +114,8 @@ class LogEnvironment:
         may wait too."""
         self.filling: dict[str, bytes] = {}
         """The id of each topic that is being filled with a copy. Lock-free: single look-ups and changes."""
+        self.copies: set[str] = set()
+        """The topics that are or were filled, and may have gap batches. Lock-free in the same way."""
 
     def schedule_in(self, log_dir: str, name: str, work: Callable[[], None], delay_ms: int = 0) -> None:
         """Have background work done in a log directory. A slow one does not use up the scheduler's threads."""
