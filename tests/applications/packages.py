@@ -29,7 +29,7 @@ def _fetch(*command):
         unavailable(f"cannot fetch an application: {(done.stdout + done.stderr)[-1000:]}")
 
 
-def jars(name):
+def jars(name: str) -> Path:
     """The folder with the jars of `maven/NAME.xml`."""
     pom = HERE / "maven" / f"{name}.xml"
     folder = _folder_for(pom)
