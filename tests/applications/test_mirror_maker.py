@@ -24,7 +24,7 @@ BEHIND = 50
 
 def start_mirror_maker(job, old, new):
     (recipe,) = re.findall(r"```properties\n(.*?)```", PAGE, re.DOTALL)
-    recipe = recipe.replace("kafka:9092", old.bootstrap).replace("odradek:9092", new.bootstrap)
+    recipe = recipe.replace("odradek:9092", old.bootstrap).replace("kafka:9092", new.bootstrap)
     recipe = recipe.replace("replication.factor = 3", f"replication.factor = {len(new.brokers)}")
     (file_name,) = re.findall(r"`connect-mirror-maker\.sh (\S+)`", PAGE)
     (job.directory / file_name).write_text(recipe)
@@ -33,8 +33,8 @@ def start_mirror_maker(job, old, new):
 
 
 def run_from_page(beginning, new, *options):
-    (command,) = re.findall(rf"`odradek ({beginning} [^`]*odradek:9092)`", PAGE)
-    return commands.run(*shlex.split(command.replace("odradek:9092", new.bootstrap)), *options)
+    (command,) = re.findall(rf"`odradek ({beginning} [^`]*kafka:9092)`", PAGE)
+    return commands.run(*shlex.split(command.replace("kafka:9092", new.bootstrap)), *options)
 
 
 def copied_offsets(new):

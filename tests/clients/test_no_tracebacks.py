@@ -50,6 +50,7 @@ VALID: dict[str, dict[str, str | None]] = {
     "elect-leaders": {"--topic": TOPIC},
     "groups reset-offsets": {"groups": "g", "--topic": TOPIC, "--to-earliest": None},
     "log verify": {"directory": "directory"},
+    "migrate": {"--finish": None, "--without-source": None},
     "profile set": {"name": "p"},
     "reassign generate": {"--topic": TOPIC},
     "topics create": {"topic": "created"},

@@ -16,6 +16,7 @@ RUN = {
     "docs/monitoring/health.md": "tests/cluster/test_zookeeper_health.py::test_the_command_of_the_manual",
     "docs/monitoring/client-telemetry.md": REFERENCE,
     "docs/kafka/kafka-4.md": "tests/cluster/test_features.py::test_the_commands_of_the_manual",
+    "docs/kafka/migration.md": "tests/cluster/test_migrate_live.py::test_each_group_reads_each_record_once",
     "docs/monitoring/logging.md": REFERENCE,
     "docs/operations/backup-and-restore.md": GUIDE + "backup_and_restore",  # and tests/cluster/test_backup.py
     "docs/operations/full-disk.md": GUIDE + "full_disk",

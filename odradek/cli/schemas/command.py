@@ -12,7 +12,14 @@ from typing import Any, TypeVar
 import click
 
 from odradek.cli.schemas.files import read_schema, reference_advice, with_references
-from odradek.cli.schemas.registry_options import admin_of, chosen_registry, client_file_option, opened, registry_options
+from odradek.cli.schemas.registry_options import (
+    SOURCE_PASSWORD_VARIABLE,
+    admin_of,
+    chosen_registry,
+    client_file_option,
+    opened,
+    registry_options,
+)
 from odradek.cli.terminal.output import document, line, note, output_option, rows, say, warn
 from odradek.cli.terminal.table import escaped
 from odradek.client.errors import CommandError
@@ -26,7 +33,6 @@ from odradek.timer.plurals import counted
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
-_SOURCE_PASSWORD = "ODRADEK_SOURCE_REGISTRY_PASSWORD"
 _LEVELS = ("NONE", *(way + reach for way in ("BACKWARD", "FORWARD", "FULL") for reach in ("", "_TRANSITIVE")))
 _SCHEMA = "SUBJECT[:VERSION]|ID"
 _FILE = click.Path(dir_okay=False, allow_dash=True, readable=False)
@@ -257,7 +263,9 @@ def _without_contexts(function: _F) -> _F:
 
 @command.command("copy")
 @click.option("--from", "source", required=True, metavar="URL", help="The registry to copy from. It is only read.")
-@click.option("--from-user", metavar="NAME", help=f"User for the source. The password is read from {_SOURCE_PASSWORD}.")
+@click.option(
+    "--from-user", metavar="NAME", help=f"User for the source. The password is read from {SOURCE_PASSWORD_VARIABLE}."
+)
 @click.option("--from-ca", metavar="FILE", help="PEM file with the certificate authority of the source.")
 @click.option("--dry-run", is_flag=True, help="Report conflicts and count the changes, but make none.")
 @_without_contexts
@@ -266,7 +274,7 @@ def _copy(source: str, from_user: str | None, from_ca: str | None, dry_run: bool
 
     Run it again to continue after an interruption, or to add what the source has gained.
     """
-    login = {"user": from_user, "password": os.environ.get(_SOURCE_PASSWORD), "ca": from_ca}
+    login = {"user": from_user, "password": os.environ.get(SOURCE_PASSWORD_VARIABLE), "ca": from_ca}
     origin = admin_of(opened(source, "--from", login))
     report = Report()
     with _registry() as target:

@@ -1,0 +1,1 @@
+"""`odradek migrate`: moves topics from any Kafka cluster with their offsets, while its applications run."""
