@@ -9,9 +9,10 @@ from odradek.broker.replication import become_leader_or_follower, replica_manage
 from odradek.broker.replication.follower.syncs import FollowerSyncs
 from odradek.broker.replication.follower.truncation.decision import Truncation
 from odradek.broker.replication.follower.truncation.starts import FollowerCuts
-from odradek.broker.replication.health import doubts, last_run
+from odradek.broker.replication.health import doubts, last_run, only_copies
 from odradek.broker.replication.leader import isr_changes as changes
 from odradek.broker.replication.replica.machine import Acknowledged
+from odradek.broker.replication.replica.state import OnlyCopy
 from odradek.broker.replication.replica.syncs import LeaderSyncs
 from odradek.controller.elections import ballots
 from odradek.controller.elections.eligibility import Ballot
@@ -91,6 +92,7 @@ def no_replica_is_eligible(patch):
 def the_first_to_return_is_elected(patch):
     real = Ballot._awaited
     patch.setattr(Ballot, "_awaited", lambda self: () if self.reports else real(self))
+    patch.setattr(Ballot, "_would_replace_log", lambda self, leader: False)
 
 
 @mutation(Invariant.DURABILITY, a_longer_log_of_an_older_epoch_loses)
@@ -106,6 +108,7 @@ def an_unclean_election_takes_an_empty_log(patch):
 @mutation(Invariant.CLEAN_ELECTION, a_controller_misses_that_the_leader_has_restarted)
 def a_replica_in_doubt_leads_when_it_is_told_to(patch):
     patch.setattr(become_leader_or_follower, "may_lead", lambda state: True)
+    patch.setattr(only_copies, "judge", lambda *_, takes_reports: OnlyCopy.UNAFFECTED)
 
 
 @mutation(Invariant.DURABILITY, a_lower_minimum_ends_eligibility_before_the_next_commit)
