@@ -90,6 +90,7 @@ nav:
   - Operations:
       - Production checklist: operations/production.md
       - Installing a cluster: operations/installation.md
+      - Cluster files: operations/cluster-file.md
       - Troubleshooting: operations/troubleshooting.md
       - Container image: operations/image.md
       - Compose cluster: operations/compose.md

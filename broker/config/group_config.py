@@ -10,6 +10,7 @@ from odradek.broker.config.kafka4 import check_available
 from odradek.broker.config.keys.broker import inherited
 from odradek.broker.config.keys.definition import ConfigError, ConfigKey, ConfigType, parse_value
 from odradek.broker.config.keys.share_group import SHARE_GROUP_KEYS, bounds
+from odradek.broker.config.keys.topic import TOPIC_KEYS
 
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
@@ -27,6 +28,8 @@ _ASSIGNMENT_KEYS = {
     for name in (f"{group_type}.assignment.interval.ms", f"{group_type}.assignor.offload.enable")
 }
 ALL_GROUP_KEYS = {**GROUP_KEYS, **SHARE_GROUP_KEYS, **_ASSIGNMENT_KEYS}
+TOPIC_AND_GROUP_KEYS = (*TOPIC_KEYS, *ALL_GROUP_KEYS)
+"""The names of the configs that a cluster file can set."""
 GROUP_NOT_HONOURED: dict[str, Unkept] = {
     name: NOT_HONOURED[key.broker_key] for name, key in ALL_GROUP_KEYS.items() if key.broker_key in NOT_HONOURED
 }

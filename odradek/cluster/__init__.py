@@ -64,6 +64,7 @@ class Cluster:
         containers: bool | str = False,
         schema_registry: bool = False,
         tiered_storage: bool = False,
+        cluster_file: str | os.PathLike[str] | Iterable[str | os.PathLike[str]] = (),
     ) -> None:
         """``config``: broker settings; Python booleans are accepted. For an unknown key, `start` warns with
         `odradek.errors.ClusterConfigWarning`.
@@ -83,6 +84,9 @@ class Cluster:
 
         ``tiered_storage``: True allows topics with `remote.storage.enable`. The store is the folder `remote-store` in
         `directory`, unless ``config`` sets `odradek.remote.store`.
+
+        ``cluster_file``: one or several files of `odradek apply`, which are applied at the start and after each
+        `reset`. Replicas and the minimum ISR are capped at ``brokers``, and missing passwords are invented.
         """
         if brokers < 1:
             raise ValueError(f"brokers must be at least 1, not {brokers}")
@@ -105,6 +109,8 @@ class Cluster:
             self._arguments.append("--registry-port=0")
         if tiered_storage:
             self._arguments.append("--tiered-storage")
+        files = [cluster_file] if isinstance(cluster_file, str | os.PathLike) else cluster_file
+        self._arguments += [f"--cluster-file={os.path.abspath(each)}" for each in files]
         self._wants_registry = schema_registry
         self._registry: SchemaRegistry | None = None
         if zookeeper == "java":
@@ -131,7 +137,7 @@ class Cluster:
             self._connection = Connection(self._process.address)
             self._description = self._connection.ask("describe")
             self._warn(self._description["warnings"])
-            if self._wants_registry:
+            if self._wants_registry or self._description["has_schemas"]:
                 self.start_schema_registry()
             started.add(self._ask)
         except BaseException:
@@ -200,7 +206,7 @@ class Cluster:
         return self.client_config_of(next(iter(self._known("clients"))))
 
     def client_config_of(self, user: str) -> dict[str, str]:
-        """The same for "admin", "alice" or "bob"."""
+        """The same for "admin", "alice", "bob" or a user of the ``cluster_file``."""
         return config_of(self._known("clients"), user)
 
     @property
@@ -365,7 +371,8 @@ class Cluster:
     def reset(self) -> None:
         """Remove all topics except Kafka's internal ones, and all groups, quotas, ACLs and schemas.
 
-        "alice" and "bob" get their initial ACLs back. Users, transactional ids, and broker and group configs stay.
+        "alice" and "bob" get their initial ACLs back, and the ``cluster_file`` is applied again.
+        Users, transactional ids, and broker and group configs stay.
         It removes nothing and raises ClusterError while a broker is down or paused, or a consumer is connected to its
         group. The members of processes that have ended are removed.
         The schema registry keeps its URL and assigns ids from 1 again, so replace clients that have cached ids.

@@ -47,7 +47,8 @@ class SchemaRegistry:
         return self.client_config_of(next(iter(self._description["clients"])))
 
     def client_config_of(self, user: str) -> dict[str, str]:
-        """The same for "admin", "alice" (who reads and registers schemas) or "bob" (who reads them)."""
+        """The same for "admin", "alice" (who reads and registers schemas), "bob" (who reads them) or a user of the
+        cluster's ``cluster_file``."""
         return config_of(self._description["clients"], user)
 
 

@@ -10,24 +10,22 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from odradek.client.errors import CommandError
-from odradek.controller.feature_levels import TIERED_STORAGE
 from odradek.dev.children.child import free_ports
 from odradek.dev.children.restarts import Restarts
 from odradek.dev.cluster.brokers import HOST, READY_TIMEOUT_MS, DevBroker, DevCluster
 from odradek.dev.cluster.data_directory import prepare_directory
 from odradek.dev.cluster.registry import DevRegistry, RegistryPlan, RegistrySockets
+from odradek.dev.cluster.tiering import STORE_FOLDER, has_feature_everywhere, with_tiering
 from odradek.dev.cluster.topics import InitialTopic, ensure_topic
 from odradek.dev.faults.rules import RuleFile
 from odradek.dev.polling import wait_until
 from odradek.dev.security.zookeeper_login import ZooKeeperLogin
 from odradek.dev.zookeeper.apache import DevZooKeeper, EmbeddedZooKeeper, ZooKeeperServer
-from odradek.network.protocol.errors import ApiError
-from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
-from odradek.network.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from odradek.timer.clock import Clock
 from odradek.timer.plurals import counted
 
 if TYPE_CHECKING:
+    from odradek.cluster_file.model import Declaration
     from odradek.dev.cluster.container_listener import ContainerListeners
     from odradek.dev.security.settings import DevSecurity
 
@@ -41,10 +39,6 @@ RESTART_TIMEOUT_MS = 60_000
 _LOOK_MS = 20
 _AGREEMENT_MS = 2
 """Between two looks at brokers that have started, and only have to learn of each other."""
-
-_STORE_FOLDER = "remote-store"
-_TIERING_SWITCH, _STORE = "remote.log.storage.system.enable", "odradek.remote.store"
-_FEATURES_TIMEOUT_MS = 5_000
 
 
 @dataclass(frozen=True)
@@ -70,6 +64,10 @@ class Plan:
     registry: RegistrySockets | None = field(default=None, kw_only=True)
     restarts_registry: bool = field(default=False, kw_only=True)
     tiered_storage: bool = field(default=False, kw_only=True)
+    declaration: Declaration | None = field(default=None, kw_only=True)
+    """What the cluster files declare."""
+    passwords: Mapping[str, str | None] = field(default_factory=dict, kw_only=True, repr=False)
+    """The users of those files, each with its password or None."""
     shares_zookeeper: bool = field(default=False, kw_only=True)
     """Whether ZooKeeper stays open although clients log in, because tests connect to it."""
 
@@ -129,8 +127,8 @@ class Supervisor:
         prepare_directory(plan.directory, len(plan.ports))
         self._faults.create()
         # Brokers would refuse to start without it if an earlier run has left tiered topics.
-        is_tiered = plan.tiered_storage or (plan.directory / _STORE_FOLDER).is_dir()
-        settings = _with_tiering(plan.directory, plan.settings) if is_tiered else plan.settings
+        is_tiered = plan.tiered_storage or (plan.directory / STORE_FOLDER).is_dir()
+        settings = with_tiering(plan.directory, plan.settings) if is_tiered else plan.settings
         self._security = self._prepare_security()
         login = self._zookeeper_login()
         connect = self._start_zookeeper(login, goes_on)
@@ -168,7 +166,9 @@ class Supervisor:
 
             self._wait(make_users(self.cluster, self._security, self._clock), goes_on, deadline_ms)
         if is_tiered:
-            self._wait(lambda: _has_feature_everywhere(self.cluster), goes_on, deadline_ms)
+            self._wait(lambda: has_feature_everywhere(self.cluster), goes_on, deadline_ms)
+        if goes_on():
+            self.apply_files()
         for topic in plan.topics:
             if goes_on():
                 ensure_topic(self.cluster, self._clock, topic, self._tell)
@@ -194,7 +194,9 @@ class Supervisor:
         from odradek.dev.security.settings import prepare
 
         hosts = [plan.containers.host] if plan.containers else []
-        return prepare(plan.security, plan.directory, len(plan.ports), self._bootstrap, self._clock, hosts)
+        return prepare(
+            plan.security, plan.directory, len(plan.ports), self._bootstrap, self._clock, hosts, plan.passwords
+        )
 
     @property
     def _bootstrap(self) -> str:
@@ -323,6 +325,14 @@ class Supervisor:
         registry.start()
         return registry
 
+    def apply_files(self) -> None:
+        """Give the cluster what its cluster files declare, if it has any. Raises CommandError and OSError."""
+        if (declaration := self._plan.declaration) is not None:
+            from odradek.dev.cluster.declared import apply_declared
+
+            registry = self.start_registry() if declaration.subjects else None
+            apply_declared(declaration, self.cluster, self._security, registry, self._tell)
+
     def kill(self, broker_id: int) -> None:
         """SIGKILL. It stays down until `restart`."""
         broker = self.cluster.broker(broker_id)
@@ -381,30 +391,3 @@ class Supervisor:
 
         if not wait_until(ready, self._clock, RESTART_TIMEOUT_MS, _LOOK_MS):
             raise CommandError(f"broker {broker_id} is not ready {RESTART_TIMEOUT_MS // 1000} s after it was started")
-
-
-def _with_tiering(directory: Path, settings: Mapping[str, str]) -> dict[str, str]:
-    """`settings` over those of tiered storage. Creates the folder unless they name a store. Raises CommandError."""
-    if settings.get(_TIERING_SWITCH, "true").strip().lower() != "true":
-        raise CommandError(
-            f"tiered storage cannot be combined with {_TIERING_SWITCH}={settings[_TIERING_SWITCH]}", exit_code=2
-        )
-    folder = (directory / _STORE_FOLDER).absolute()
-    if _STORE not in settings:
-        folder.mkdir(exist_ok=True)
-    return {_TIERING_SWITCH: "true", _STORE: folder.as_uri(), "remote.log.manager.task.interval.ms": "1000", **settings}
-
-
-def _has_feature_everywhere(cluster: DevCluster) -> bool:
-    """Whether every broker has applied the feature. If not, it is enabled, so the caller asks again."""
-    request = ApiVersionsRequest(client_software_name="odradek", client_software_version="1")
-    try:
-        with cluster.client(cluster.brokers, _FEATURES_TIMEOUT_MS) as client:
-            responses = [client.call_broker(broker, request) for broker in client.brokers()]
-            if all(any(each.name == TIERED_STORAGE for each in found.finalized_features) for found in responses):
-                return True
-            update = FeatureUpdateKey(feature=TIERED_STORAGE, max_version_level=1)
-            client.call_controller(UpdateFeaturesRequest(feature_updates=[update]))
-    except (OSError, ApiError):
-        return False
-    return False

@@ -43,6 +43,7 @@ _OPTIONS = {
     "kafka_containers": ("", "let containers reach the fixtures' clusters: docker, or an IPv4 address of this machine"),
     "kafka_workers": ("shared", "whether pytest-xdist's workers share the `kafka` clusters: shared or separate"),
 }
+_CLUSTER_FILE = "a file of `odradek apply` that sets up the fixtures' clusters, relative to the root directory"
 _CHAOS = "a seed, or several as in 1-5: run each test under faults that a correct application survives"
 _CHAOS_LISTS = {
     "kafka_chaos_faults": "the kinds of fault that chaos draws, as in default,failed-delivery",
@@ -52,8 +53,8 @@ _EXPLAIN = "rerun the tests that fail under chaos with fewer faults, and name th
 _CHAOS_MARKER = "kafka_chaos(faults=..., spare=...): choose or spare kinds of fault; spare='all' spares the test"
 _SECURITY = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 _MARKER = (
-    "kafka(brokers=1, config={}, security='PLAINTEXT'): the cluster that `kafka` and `kafka_topic` (default: one "
-    "broker) or `kafka_cluster` (default: three) provide in this test"
+    "kafka(brokers=1, config={}, security='PLAINTEXT', cluster_file=...): the cluster that `kafka` and `kafka_topic` "
+    "(default: one broker) or `kafka_cluster` (default: three) provide in this test"
 )
 _NAME_LENGTH = 200
 _CLUSTERS = pytest.StashKey["dict[int, _Watched]"]()
@@ -75,16 +76,18 @@ class Settings(NamedTuple):
     brokers: int = 1
     config: tuple[tuple[str, str], ...] = ()
     security: str = _SECURITY[0]
+    cluster_file: tuple[str, ...] | None = None
+    """None stands for those of the option `kafka_cluster_file`."""
 
     @classmethod
     def of(cls, marker: pytest.Mark | None, brokers: int) -> Settings:
         """Raises UsageError for a marker that is wrong."""
         if marker is None:
             return cls(brokers)
-        unknown = set(marker.kwargs) - {"brokers", "config", "security"}
+        unknown = set(marker.kwargs) - set(cls._fields)
         if marker.args or unknown:
             raise pytest.UsageError(
-                "@pytest.mark.kafka takes brokers=..., config=... and security=..., not "
+                "@pytest.mark.kafka takes brokers=..., config=..., security=... and cluster_file=..., not "
                 f"{', '.join(sorted(unknown)) or marker.args}"
             )
         security = marker.kwargs.get("security", _SECURITY[0])
@@ -97,7 +100,12 @@ class Settings(NamedTuple):
         if not isinstance(config, Mapping) or not str(brokers).isdecimal() or int(brokers) < 1:
             raise pytest.UsageError("@pytest.mark.kafka takes a dict as config and a positive integer as brokers")
         texts = {key: str(value).lower() if isinstance(value, bool) else str(value) for key, value in config.items()}
-        return cls(int(brokers), tuple(sorted(texts.items())), security)
+        files = marker.kwargs.get("cluster_file")
+        paths = files if isinstance(files, list | tuple) else [files]
+        if files is not None and not all(isinstance(each, str | os.PathLike) for each in paths):
+            raise pytest.UsageError("@pytest.mark.kafka takes a path or a list of paths as cluster_file")
+        named = None if files is None else tuple(map(os.fspath, paths))
+        return cls(int(brokers), tuple(sorted(texts.items())), security, named)
 
 
 class _Watched(NamedTuple):
@@ -188,6 +196,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     for name, (default, text) in _OPTIONS.items():
         group.addoption(f"--{name.replace('_', '-')}", dest=name, default=None, help=text)
         parser.addini(name, text, default=default)
+    group.addoption("--kafka-cluster-file", action="append", metavar="FILE", help=_CLUSTER_FILE)
+    parser.addini("kafka_cluster_file", _CLUSTER_FILE, type="linelist")
     group.addoption("--kafka-chaos", help=_CHAOS)
     scalar: Any = str | int | bool if pytest.version_tuple >= (9, 2) else "string"
     parser.addini("kafka_chaos", _CHAOS, type=scalar, default="")
@@ -374,8 +384,7 @@ def _session_cluster(config: pytest.Config, directory: Path, settings: Settings)
         settings.brokers,
         dict(settings.config),
         data_dir=config.rootpath / data / name if data else None,
-        security=settings.security,
-        **_cluster_options(config),
+        **_cluster_options(config, settings),
     )
 
 
@@ -411,8 +420,7 @@ def kafka_cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     from odradek.cluster import Cluster
 
     settings = _settings(request.node, 3)
-    options = _cluster_options(request.config)
-    cluster = Cluster(settings.brokers, dict(settings.config), security=settings.security, **options)
+    cluster = Cluster(settings.brokers, dict(settings.config), **_cluster_options(request.config, settings))
     request.config.stash[_CHANGES].follow(cluster, outages=False)
     with cluster, _Reported(request, cluster, from_now=False):
         yield cluster
@@ -425,8 +433,12 @@ def _require_platform() -> None:
         pytest.fail(f"odradek: {problem}", pytrace=False)
 
 
-def _cluster_options(config: pytest.Config) -> dict[str, Any]:
-    return {name: _option(config, f"kafka_{name}") for name in ("zookeeper", "log_level", "containers")}
+def _cluster_options(config: pytest.Config, settings: Settings) -> dict[str, Any]:
+    options = {name: _option(config, f"kafka_{name}") for name in ("zookeeper", "log_level", "containers")}
+    files = settings.cluster_file
+    if files is None:
+        files = config.getoption("kafka_cluster_file") or config.getini("kafka_cluster_file")
+    return {**options, "security": settings.security, "cluster_file": [str(config.rootpath / each) for each in files]}
 
 
 def _option(config: pytest.Config, name: str) -> str:
@@ -440,7 +452,9 @@ def _name_of(settings: Settings) -> str:
 
     if settings == Settings():
         return "kafka"
-    return "kafka-" + hashlib.sha256(repr(tuple(settings)).encode()).hexdigest()[:12]
+    # The name is also that of a data directory, which must stay the same for markers without files.
+    values = tuple(each for each in settings if each is not None)
+    return "kafka-" + hashlib.sha256(repr(values).encode()).hexdigest()[:12]
 
 
 # ---------------------------------------------------------------------- faults and outages

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import asdict
 from pathlib import Path
@@ -35,6 +35,7 @@ class SharedCluster(Cluster):
         containers: bool | str = False,
         schema_registry: bool = False,
         tiered_storage: bool = False,
+        cluster_file: Iterable[str] = (),
     ) -> None:
         super().__init__(
             brokers,
@@ -46,6 +47,7 @@ class SharedCluster(Cluster):
             containers=containers,
             schema_registry=schema_registry,
             tiered_storage=tiered_storage,
+            cluster_file=cluster_file,
         )
         self._note = directory / f"{name}.json"
         self._lock_file = directory / f"{name}.lock"
@@ -62,7 +64,7 @@ class SharedCluster(Cluster):
                     file.write(to_json(asdict(self._process.address)))
                 self._process.leave()
                 self._process = None
-        if self.was_running and self._wants_registry:
+        if self.was_running and (self._wants_registry or self._description["has_schemas"]):
             try:
                 self.start_schema_registry()
             except BaseException:

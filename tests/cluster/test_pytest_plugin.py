@@ -257,7 +257,7 @@ def test_quiet(kafka):
     shown = run_pytest(project, "def test_loud(kafka):\n    assert 'INFO' in kafka.logs(0)\n", "--kafka-log-level=INFO")
     assert "1 passed" in shown
     wrong = "import pytest\n\n@pytest.mark.kafka(broker=2)\ndef test_it(kafka):\n    pass\n"
-    assert "takes brokers=..., config=... and security=..., not broker" in run_pytest(project, wrong, passes=False)
+    assert "security=... and cluster_file=..., not broker" in run_pytest(project, wrong, passes=False)
     unknown = wrong.replace("broker=2", "security='TLS'")
     assert "one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL, not 'TLS'" in run_pytest(project, unknown, passes=False)
 

@@ -63,7 +63,7 @@ def test_without_java_nothing_starts(failure, tmp_path):
 
 
 def test_its_tests_pass_under_chaos(python):
-    assert "3 passed" in python(*PYTEST, "--kafka-chaos=1")
+    assert "4 passed" in python(*PYTEST, "--kafka-chaos=1")
 
 
 def test_the_command_prints_what_the_manual_shows_and_leaves_nothing_running(python, tmp_path):

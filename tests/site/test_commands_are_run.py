@@ -19,6 +19,7 @@ RUN = {
     "docs/kafka/migration.md": "tests/cluster/test_migrate_live.py::test_each_group_reads_each_record_once",
     "docs/monitoring/logging.md": REFERENCE,
     "docs/operations/backup-and-restore.md": GUIDE + "backup_and_restore",  # and tests/cluster/test_backup.py
+    "docs/operations/cluster-file.md": "tests/cluster/test_apply_rollouts.py::test_the_page",
     "docs/operations/full-disk.md": GUIDE + "full_disk",
     "docs/operations/growing-and-shrinking.md": GUIDE + "growing_and_shrinking",
     "docs/operations/installation.md": GUIDE + "installation",

@@ -17,7 +17,7 @@ from odradek import Cluster
 from orders import revenue, service
 from orders.java import require_java
 from orders.producer import BAD, FINAL, SAMPLES, send
-from orders.topics import PARTITIONS, Topics
+from orders.topics import FILE, Topics
 
 Row = tuple[str, str, int]  # minute, country, cents
 STARTED = time.monotonic()
@@ -30,7 +30,8 @@ def say(text: str) -> None:
 def read(topics: Topics, topic: str, count: int, serving: Future[None] | None = None) -> list[bytes]:
     """The committed values of a topic. Waits up to two minutes for `count` of them, and a second for any surplus."""
     with closing(Consumer({**topics.client_config, "group.id": "reader", "enable.auto.commit": False})) as consumer:
-        consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in range(PARTITIONS)])
+        partitions = consumer.list_topics(topic).topics[topic].partitions
+        consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in partitions])
         values: list[bytes] = []
         deadline = time.monotonic() + 120
         while (message := consumer.poll(1)) is not None or len(values) < count:
@@ -102,13 +103,13 @@ def main() -> None:
     require_java()
     with ExitStack() as stack:
         if address is None:
-            cluster = stack.enter_context(Cluster(brokers=3))
+            cluster = stack.enter_context(Cluster(brokers=3, cluster_file=FILE))
             topics = Topics(cluster.bootstrap_servers)
             say("Started three brokers.")
         else:
             cluster, topics = None, Topics(address, f"orders-{uuid.uuid4().hex[:6]}")
             say(f"Using new topics, {topics.placed}*, on {address}.")
-        topics.create()
+            topics.create()
         run(topics, Path(stack.enter_context(tempfile.TemporaryDirectory())), cluster)
 
 

@@ -1,12 +1,13 @@
 """The application's topics."""
 
 import argparse
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
 from typing import Self
 
-from confluent_kafka import KafkaError, KafkaException
-from confluent_kafka.admin import AdminClient, NewTopic
-
-PARTITIONS = 3
+FILE = Path(__file__).with_name("topics.yaml")
 
 
 class Topics:
@@ -30,17 +31,10 @@ class Topics:
         return topics
 
     def create(self) -> None:
-        """Create those that are missing, with up to three replicas."""
-        admin = AdminClient({**self.client_config})
-        try:
-            replicas = min(3, len(admin.list_topics(timeout=15).brokers))
-        except KafkaException:
-            raise SystemExit(f"No broker answers at {self.servers}.") from None
-        config = {"min.insync.replicas": str(min(2, replicas))}
-        names = (self.placed, self.accepted, self.dead_letters, self.revenue)
-        for result in admin.create_topics([NewTopic(n, PARTITIONS, replicas, config=config) for n in names]).values():
-            try:
-                result.result()
-            except KafkaException as error:
-                if error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
-                    raise
+        """Apply topics.yaml to the cluster, with this instance's names."""
+        with tempfile.TemporaryDirectory() as directory:
+            file = Path(directory, FILE.name)
+            file.write_text(FILE.read_text().replace("orders", self.placed))
+            command = [sys.executable, "-m", "odradek", "apply", str(file), "-b", self.servers, "--force"]
+            if subprocess.run(command, stdout=subprocess.DEVNULL).returncode:
+                raise SystemExit(f"The topics cannot be created at {self.servers}.")

@@ -1,5 +1,3 @@
-import uuid
-
 import pytest
 
 from orders.topics import Topics
@@ -7,7 +5,6 @@ from orders.topics import Topics
 
 @pytest.fixture
 def topics(kafka):
-    """New topics on the broker that Odradek's `kafka` fixture starts for the session."""
-    topics = Topics(kafka.bootstrap_servers, f"orders-{uuid.uuid4().hex}")
-    topics.create()
-    return topics
+    """The topics of orders/topics.yaml, on the broker that Odradek's `kafka` fixture starts for the session."""
+    yield Topics(kafka.bootstrap_servers)
+    kafka.reset()  # This removes the records and the groups, and applies the file again.

@@ -9,8 +9,7 @@ from pathlib import Path
 
 import click
 
-from odradek.broker.config.group_config import ALL_GROUP_KEYS
-from odradek.broker.config.keys.topic import TOPIC_KEYS
+from odradek.broker.config.group_config import TOPIC_AND_GROUP_KEYS
 from odradek.cli.connection.client import bootstrap_option, cluster, command_settings
 from odradek.cli.replicas.factor_changes import FactorChanger
 from odradek.cli.replicas.reassign import ignore_space_option, throttle_option
@@ -28,7 +27,6 @@ from odradek.schemas.errors import SchemaError
 from odradek.timer.plurals import counted
 
 DRIFT_EXIT_CODE = 3
-_CONFIG_KEYS = (*TOPIC_KEYS, *ALL_GROUP_KEYS)
 
 
 def _print_json_schema(context: click.Context, _: click.Parameter, is_given: bool) -> None:
@@ -104,7 +102,7 @@ def command(
             raise CommandError(f"nothing was changed: {error}") from None
         try:
             _show(rollout, unnamed, dry_run=dry_run)
-            rollout.require_no_problems(_CONFIG_KEYS, with_denials=not dry_run)
+            rollout.require_no_problems(TOPIC_AND_GROUP_KEYS, with_denials=not dry_run)
             if rollout.edits and not dry_run:
                 _confirm(rollout.drifts, force=force, allow_risky=allow_risky)
                 _carry_out(rollout)
@@ -173,7 +171,7 @@ def _facts(rollout: Rollout, unnamed: list[tuple[str, str]] | None, *, dry_run: 
     done = set(rollout.done)
     facts: dict[str, object] = {
         "changes": [each._asdict() | {"risk": each.risk or None, "done": each in done} for each in rollout.drifts],
-        "problems": rollout.problems(_CONFIG_KEYS, with_denials=not dry_run),
+        "problems": rollout.problems(TOPIC_AND_GROUP_KEYS, with_denials=not dry_run),
         "notes": rollout.findings.notes,
     }
     return facts if unnamed is None else facts | {"unnamed": [{"kind": kind, "name": name} for kind, name in unnamed]}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
+from odradek.cli.replicas import reassignment_throttles as throttles
 from odradek.cli.replicas.mover import AT_ONCE, Mover
 from odradek.cli.replicas.planning import require_holders, sized, takers
 from odradek.client.errors import CommandError
@@ -39,6 +40,10 @@ class FactorChanger:
         """Move the replicas in batches, and wait for the end. Moves of these topics that run already finish first."""
         mover, found = self._mover(factors), placements(self.client)
         if running := {tp: each for tp, each in found.running.items() if tp.topic in factors}:
+            if self.throttle is not None:
+                held = {tp: each.replicas for tp, each in found.running.items()}
+                targets = {tp: each.target for tp, each in found.running.items()}
+                throttles.limit(self.client, throttles.plan_moves(held, found.running, targets), self.throttle)
             found = placements(self.client, ended=mover.finish(running))
         mover.carry_out(self._plan(found, factors))
         mover.clear_throttles()

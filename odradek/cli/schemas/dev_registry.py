@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import os
-import urllib.request
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -13,6 +11,7 @@ import click
 from odradek.cli.connection.client_settings import read_settings
 from odradek.client.errors import CommandError
 from odradek.dev.cluster.brokers import HOST
+from odradek.dev.cluster.registry import bypass_proxy
 from odradek.dev.discovery.registry_note import DOWN, RegistryNote
 from odradek.dev.discovery.running import RunningCluster, running_clusters
 from odradek.network.client.cluster_client import parse_bootstrap
@@ -41,9 +40,7 @@ def dev_registry(
     if note.state == DOWN:
         raise CommandError("the schema registry of `odradek dev` has exited; see `odradek dev logs`")
     click.echo(f"odradek: using the schema registry of `odradek dev` at {note.url}", err=True)
-    if urllib.request.getproxies():  # a proxy cannot reach this machine's loopback interface
-        excepted = os.environ.get("no_proxy") or os.environ.get("NO_PROXY")
-        os.environ["no_proxy"] = excepted if excepted == "*" else ",".join(filter(None, [excepted, HOST]))
+    bypass_proxy()
     if not cluster.client_config:
         return note.url, {}
     admin = Path(cluster.client_config)

@@ -6,6 +6,7 @@ import contextlib
 import os
 import secrets
 import sys
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -80,6 +81,14 @@ _LOOK_MS = 500
     "--topic", multiple=True, metavar="NAME[:PARTITIONS[:RF]]", help="Create this topic at the start. Repeatable."
 )
 @click.option(
+    "--cluster-file",
+    "-f",
+    multiple=True,
+    metavar="FILE",
+    help="Apply this file of `odradek apply` at the start. Replicas are capped at the brokers, and missing passwords "
+    "are invented. Repeatable.",
+)
+@click.option(
     "--containers",
     is_flag=False,
     flag_value=DOCKER,
@@ -149,6 +158,7 @@ def _start(
     override: tuple[str, ...],
     log_level: str,
     topic: tuple[str, ...],
+    cluster_file: tuple[str, ...],
     containers: str | None,
     registry_port: int | None,
     no_registry: bool,
@@ -158,8 +168,7 @@ def _start(
     control: bool,
     ready_timeout_ms: int,
 ) -> None:
-    if zookeeper and java:
-        raise CommandError("--zookeeper cannot be combined with --java", exit_code=2)
+    ensemble = _zookeeper(zookeeper, java=java)
     security = _protocol(security, None if control else data_dir, secure=secure)
     _check_ports(port, brokers, registry_port, no_registry=no_registry)
     settings, topics = _settings(override), [InitialTopic.parse(each, brokers) for each in topic]
@@ -175,15 +184,13 @@ def _start(
         if registry_port is not None or (by_default and is_installed()):
             registry = stack.enter_context(contextlib.closing(_bind_registry(registry_port, port, ports, listeners)))
         consoles = [] if control else bind_consoles(ports, settings, FIRST_PORT if port else None)
-        if not control and settings.get("odradek.console.access", "").strip() != "any":
-            settings.setdefault("odradek.console.write", "true")
         plan = Plan(
             ports=ports,
             directory=data_dir or Path(temporary),
-            zookeeper=zookeeper or (JAVA if java else DEFAULT),
+            zookeeper=ensemble,
             keeps_data=data_dir is not None,
             restarts=restart,
-            settings=(KAFKAS_SHARE_GROUPS if control else QUICK_RESTARTS) | settings,
+            settings=(KAFKAS_SHARE_GROUPS if control else _for_people(settings)) | settings,
             log_level=log_level.upper(),
             security=security,
             ready_timeout_ms=ready_timeout_ms,
@@ -195,6 +202,7 @@ def _start(
             tiered_storage=tiered_storage,
             shares_zookeeper=control,
         )
+        plan = _with_files(plan, cluster_file, no_registry=no_registry)
         if control:
             from odradek.dev.control.controlled import ControlledCluster
 
@@ -204,6 +212,33 @@ def _start(
                 warn(f"--override {line}")
             output = stack.enter_context(DetachedOutput()) if detached else None
             _run(plan, temporary, outermost, output, registry_by_default=by_default, for_terminal=for_terminal)
+
+
+def _zookeeper(address: str | None, *, java: bool) -> str:
+    if address and java:
+        raise CommandError("--zookeeper cannot be combined with --java", exit_code=2)
+    return address or (JAVA if java else DEFAULT)
+
+
+def _for_people(settings: dict[str, str]) -> dict[str, str]:
+    """The defaults of a cluster that no program steers. Its console may write, unless other machines can reach it."""
+    is_public = settings.get("odradek.console.access", "").strip() == "any"
+    return QUICK_RESTARTS | ({} if is_public else {"odradek.console.write": "true"})
+
+
+def _with_files(plan: Plan, files: tuple[str, ...], *, no_registry: bool) -> Plan:
+    if not files:
+        return plan
+    from odradek.cluster_file.reading import read_files
+    from odradek.dev.cluster.declared import declared_passwords, needs_tiering
+
+    declaration = read_files(files)
+    if declaration.subjects and no_registry:
+        warn("the schemas of the cluster files are left out, because of --no-registry")
+        declaration = replace(declaration, subjects={})
+    passwords = declared_passwords(declaration) if plan.security.startswith("SASL") else {}
+    is_tiered = plan.tiered_storage or needs_tiering(declaration)
+    return replace(plan, declaration=declaration, passwords=passwords, tiered_storage=is_tiered)
 
 
 def _protocol(security: str | None, data_dir: Path | None, *, secure: bool) -> str:

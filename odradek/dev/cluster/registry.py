@@ -32,6 +32,7 @@ from odradek.timer.clock import Clock
 if TYPE_CHECKING:
     from odradek.dev.cluster.container_listener import ContainerListeners
     from odradek.dev.security.settings import DevSecurity
+    from odradek.schemas.registry.admin import RegistryAdmin
 
 DEFAULT_PORT = 18081
 """The usual 8081 is the console port of broker 1."""
@@ -50,6 +51,15 @@ _LOOK_MS = 20
 def is_installed() -> bool:
     """Whether the packages of the registry are there, and the system can run it. None is imported."""
     return not IS_WINDOWS and all(importlib.util.find_spec(name) is not None for name in _PACKAGES)
+
+
+def bypass_proxy() -> None:
+    """Have this process reach a local registry directly, since a proxy cannot reach the loopback interface."""
+    import urllib.request
+
+    if urllib.request.getproxies():
+        excepted = os.environ.get("no_proxy") or os.environ.get("NO_PROXY")
+        os.environ["no_proxy"] = excepted if excepted == "*" else ",".join(filter(None, [excepted, HOST]))
 
 
 @dataclass(frozen=True)
@@ -150,6 +160,16 @@ class DevRegistry:
                 name: config | {"basic.auth.user.info": f"{name}:{security.passwords[name]}"} for name in security.names
             }
         return {"url": self.url, "container_url": self.container_url, "clients": clients}
+
+    def admin(self) -> RegistryAdmin:
+        """A client that may do everything."""
+        from odradek.schemas.registry.admin import RegistryAdmin
+
+        bypass_proxy()
+        security = self._plan.security
+        user = security.names[0] if security is not None and security.has_users else None
+        password = security.passwords[user] if security and user else None
+        return RegistryAdmin(self.url, user, password, self._authority.read_text() if self._authority else None)
 
     def look(self) -> None:
         """Report a process that has exited, and start one if a client is waiting."""

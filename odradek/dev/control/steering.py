@@ -50,7 +50,8 @@ class Steering:
             case "reset":
                 from odradek.dev.control.reset import reset
 
-                return reset(supervisor.cluster, supervisor.security, self._clock, supervisor.registry)
+                reset(supervisor.cluster, supervisor.security, self._clock, supervisor.registry)
+                return supervisor.apply_files()
             case "memberships":
                 return [each for found in self._ask_all("memberships", request["since_ns"]) for each in found]
             case "start_registry":
@@ -128,6 +129,7 @@ class Steering:
             "own_client": self._own_client(),
             "containers": self._plan.containers.bootstrap if self._plan.containers else "",
             "has_registry": self._supervisor.registry is not None,
+            "has_schemas": bool(self._plan.declaration and self._plan.declaration.subjects),
             "warnings": list(unknown_keys(self._plan.settings)),
             "running": [broker.broker_id for broker in cluster.brokers if broker.is_running],
         }

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from odradek.dev.security.settings import ADMIN, DevSecurity
+from odradek.dev.security.settings import ADMIN, USERS, DevSecurity
 
 # Whose configuration is shown: one for whom ACLs count.
 _SHOWN = "alice"
@@ -22,6 +22,8 @@ def client_texts(security: DevSecurity, bootstrap: str, *, shows_password: bool 
             f"users: {ADMIN} is a super user, alice can create and write to topics, bob can read, others need ACLs",
             f"`odradek` commands run as {ADMIN}; the settings below are for {name}",
         ]
+        if others := [each for each in security.declared if each not in USERS]:
+            lines.append(f"the settings of the cluster files' users are in {security.files(others[0]).directory}")
         if not shows_password:
             lines.append("PASSWORD is in the named files, and is shown only on a terminal")
     lines += ["", f"confluent-kafka ({files.librdkafka.name}):"]

@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
+from urllib.parse import quote
 
 from odradek.client.errors import MissingPrerequisiteError
 from odradek.dev.private_files import write_private
@@ -30,6 +31,8 @@ ADMIN = "admin"
 # Who may what: odradek/dev/cluster/users.py.
 USERS = (ADMIN, "alice", "bob")
 _CLIENT = "client"
+_DECLARED = "users"
+"""The folder of the declared users, whose names could be those of other files."""
 _BROKERS_MECHANISM = "PLAIN"
 MECHANISM = "SCRAM-SHA-512"
 
@@ -43,6 +46,8 @@ class DevSecurity:
     directory: Path
     passwords: Mapping[str, str] = field(default_factory=dict, repr=False)
     new: frozenset[str] = frozenset()
+    declared: tuple[str, ...] = ()
+    """The users that the cluster files name."""
 
     @property
     def has_users(self) -> bool:
@@ -62,11 +67,13 @@ class DevSecurity:
     @property
     def names(self) -> tuple[str, ...]:
         """Whose configuration there is, the first may do everything."""
-        return USERS if self.has_users else (_CLIENT,)
+        return tuple(dict.fromkeys((*USERS, *self.declared))) if self.has_users else (_CLIENT,)
 
     def files(self, name: str) -> ClientFiles:
         """Where it is."""
-        return ClientFiles(self.directory, name)
+        if name in USERS or name not in self.declared:
+            return ClientFiles(self.directory, name)
+        return ClientFiles(self.directory / _DECLARED, quote(name, safe=""))
 
     def access(self, name: str, bootstrap: str) -> ClientAccess:
         """What that client needs."""
@@ -110,19 +117,27 @@ class DevSecurity:
 
 
 def prepare(
-    protocol: str, directory: Path, brokers: int, bootstrap: str, clock: Clock, hosts: Sequence[str] = ()
+    protocol: str,
+    directory: Path,
+    brokers: int,
+    bootstrap: str,
+    clock: Clock,
+    hosts: Sequence[str] = (),
+    declared: Mapping[str, str | None] | None = None,
 ) -> DevSecurity:
     """See that every file is there. Raises MissingPrerequisiteError where TLS can't be had.
 
-    The brokers' certificates are also valid for `hosts`.
+    The brokers' certificates are also valid for `hosts`. `declared` has further users, each with its password or None.
     """
     directory = directory.absolute() / "security"
     directory.mkdir(parents=True, exist_ok=True, mode=0o700)
     passwords: dict[str, str] = {}
     new: set[str] = set()
     if protocol.startswith("SASL"):
-        passwords, new = _passwords(directory / "passwords.properties")
-    security = DevSecurity(protocol, directory, passwords, frozenset(new))
+        passwords, new = _passwords(directory / "passwords.properties", declared or {})
+    security = DevSecurity(protocol, directory, passwords, frozenset(new), tuple(declared or ()) if passwords else ())
+    if security.declared:
+        (directory / _DECLARED).mkdir(exist_ok=True)
     if security.authority is not None:
         _certify(security, security.authority, brokers, clock, hosts)
     for name in security.names:
@@ -140,11 +155,11 @@ def _certify(security: DevSecurity, public: Path, brokers: int, clock: Clock, ho
         authority.provide(security.key_file(broker_id), f"broker-{broker_id}", hosts)
 
 
-def _passwords(file: Path) -> tuple[dict[str, str], set[str]]:
-    """Those of the file; who has none there gets one that nobody can guess, and is named in the second."""
+def _passwords(file: Path, declared: Mapping[str, str | None]) -> tuple[dict[str, str], set[str]]:
+    """The declared passwords, else those of the file, else new ones; and the users whose password has changed."""
     found = parse_properties(file.read_text("latin-1")) if file.exists() else {}
-    new = {name for name in (BROKER, *USERS) if not found.get(name)}
-    if new:
-        found |= {name: new_nonce() for name in sorted(new)}
+    wanted = {name: declared.get(name) or found.get(name) or new_nonce() for name in (BROKER, *USERS, *declared)}
+    if new := {name for name, password in wanted.items() if found.get(name) != password}:
+        found |= wanted
         write_private(file, format_properties(found, "made by odradek dev").encode("latin-1"))
     return found, new
