@@ -70,12 +70,15 @@ def handle(call: Call[DescribeConfigsRequest]) -> DescribeConfigsResponse:
         raise ApiError(ErrorCode.INVALID_REQUEST)
     if GROUP_RESOURCE in types:
         require_group_configs(call)
-    return DescribeConfigsResponse(results=[_describe(call, resource) for resource in call.request.resources])
+    inherited = call.broker.config_view.topic_entries({}) if TOPIC_RESOURCE in types else []
+    return DescribeConfigsResponse(results=[_describe(call, each, inherited) for each in call.request.resources])
 
 
-def _describe(call: Call[DescribeConfigsRequest], resource: DescribeConfigsResource) -> DescribeConfigsResult:
+def _describe(
+    call: Call[DescribeConfigsRequest], resource: DescribeConfigsResource, inherited: list[ConfigEntry]
+) -> DescribeConfigsResult:
     try:
-        entries = _entries(call, resource)
+        entries = _entries(call, resource, inherited)
     except Exception as error:
         return _answer(resource, *failure_of(error, resource))
     answer, wanted = _answer(resource, ErrorCode.NONE), set(resource.configuration_keys or ())
@@ -83,14 +86,17 @@ def _describe(call: Call[DescribeConfigsRequest], resource: DescribeConfigsResou
     return answer
 
 
-def _entries(call: Call[DescribeConfigsRequest], resource: DescribeConfigsResource) -> Iterable[ConfigEntry]:
+def _entries(
+    call: Call[DescribeConfigsRequest], resource: DescribeConfigsResource, inherited: list[ConfigEntry]
+) -> Iterable[ConfigEntry]:
+    """`inherited` has the configs of a topic without overrides."""
     broker, name = call.broker, resource.resource_name
     if resource.resource_type == TOPIC_RESOURCE:
         require(call, Operation.DESCRIBE_CONFIGS, ResourceType.TOPIC, name)
         check_topic_name(name)
         if not broker.metadata_cache.contains_topic(name):
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-        entries = broker.config_view.topic_entries(broker.config_admin.stored(TOPIC_RESOURCE, name))
+        entries = broker.config_view.with_overrides(inherited, broker.config_admin.stored(TOPIC_RESOURCE, name))
         return [broker.topic_admin.defaults.of_topic(name, each) for each in entries]
     if resource.resource_type == GROUP_RESOURCE:
         require(call, Operation.DESCRIBE_CONFIGS, ResourceType.GROUP, name)

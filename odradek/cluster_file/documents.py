@@ -15,6 +15,13 @@ MAX_VALUES = 1_000_000
 _CHARACTERS_PER_VALUE = 64
 _NULLS = ("", "~", "null", "Null", "NULL")
 _MERGE = "<<"
+_HINTS = {
+    "\xa0": "replace the no-break space with a plain one",
+    "\t": "indent with spaces, not tabs",
+    "```": "remove the Markdown fence",
+    "*": "put * in quotes",
+}
+"""Advice for a syntax error, by what its line or the previous one contains."""
 _LOADER = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
 """PyYAML has the faster one only where it was built with libyaml."""
 
@@ -62,8 +69,8 @@ def documents(text: str, file: str) -> list[Written]:
     except yaml.MarkedYAMLError as error:
         line = error.problem_mark.line if error.problem_mark else 0
         began = f" {error.context} in line {error.context_mark.line + 1}" if error.context_mark else ""
-        shown = "".join(text.split("\n")[line : line + 1])
-        hint = "; indent with spaces, not tabs" if "\t" in shown else "; put * in quotes" if "*" in shown else ""
+        near = "".join(text.split("\n")[max(0, line - 1) : line + 1])
+        hint = next((f"; {advice}" for mark, advice in _HINTS.items() if mark in near), "")
         raise CommandError(f"{file}:{line + 1}: invalid YAML or JSON: {error.problem}{began}{hint}", 2) from None
     except yaml.reader.ReaderError as error:
         line = text.encode().count(b"\n", 0, error.position)

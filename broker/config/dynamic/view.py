@@ -71,6 +71,15 @@ class ConfigView:
             for name, key in self._available(TOPIC_KEYS)
         ]
 
+    def with_overrides(self, inherited: Iterable[ConfigEntry], overrides: Mapping[str, str]) -> list[ConfigEntry]:
+        """`topic_entries(overrides)`, from the result of `topic_entries({})`, which many topics can share."""
+        return [
+            self._overridable_entry(TOPIC_KEYS[each.name], overrides, "", Source.TOPIC, documentation.TOPIC[each.name])
+            if each.name in overrides
+            else each
+            for each in inherited
+        ]
+
     def group_entries(self, overrides: Mapping[str, str]) -> list[ConfigEntry]:
         """Every config of a group with these overrides."""
         defaults = {name: to_text(group_default(key, self._config), key.type) for name, key in ALL_GROUP_KEYS.items()}

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from odradek.broker.security.acl.bindings import ANY
+from odradek.client.admin.quotas import alter_quotas, list_quotas
 from odradek.client.errors import CommandError
 from odradek.client.groups.view import view
 from odradek.client.refusals import check_code
@@ -19,12 +20,10 @@ from odradek.dev.polling import wait_until
 from odradek.dev.security.settings import DevSecurity
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages import alter_client_quotas as quotas
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
 from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
-from odradek.network.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from odradek.timer.clock import Clock
 
@@ -82,19 +81,9 @@ def _delete_groups(cluster: DevCluster, client: ClusterClient, clock: Clock) -> 
 
 
 def _delete_quotas(client: ClusterClient) -> None:
-    response = client.call_controller(DescribeClientQuotasRequest(components=[]))
-    check_code(response.error_code, response.error_message, "quotas")
-    entries = [
-        quotas.EntryDataRequest(
-            entity=[
-                quotas.EntityData(entity_type=part.entity_type, entity_name=part.entity_name) for part in each.entity
-            ],
-            ops=[quotas.OpData(key=value.key, remove=True) for value in each.values],
-        )
-        for each in response.entries or ()
-    ]
-    if entries:
-        _check(client.call_controller(quotas.AlterClientQuotasRequest(entries=entries)).entries, "quotas")
+    if changes := {entity: dict.fromkeys(values) for entity, values in list_quotas(client.call_controller).items()}:
+        for code, message in alter_quotas(client, changes):
+            check_code(code, message, "quotas")
 
 
 def _replace_acls(client: ClusterClient, clock: Clock, initial: list[AclCreation]) -> None:

@@ -122,6 +122,8 @@ def test_json_with_tabs_is_read():
         ("topics: [a, b]", "1: topics must be a mapping"),
         ("topics: {a b: }", "1: a name in topics must be at most 249 letters"),
         ("topics:\n\tt:", "2: invalid YAML or JSON: found character that cannot start any token"),
+        ("topics:\n t:\n  partitions:\xa06\n  configs: {}", "; replace the no-break space"),
+        ("```yaml\ntopics: {}\n```", "; remove the Markdown fence"),
         ("users: {u: {produces: [*]}}", "; put * in quotes"),
         ("users: {u: {produces: [a*b]}}", "1: an item of produces must be a topic's name, or a prefix"),
         ("users: {u: {consumes: {groups: a*b}}}", "1: * is a wildcard only at the end of a name"),
