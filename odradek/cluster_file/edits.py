@@ -119,7 +119,11 @@ class Edit:
     phase: Phase
     drifts: tuple[Drift, ...]
     AT_ONCE: ClassVar[int] = 200
-    """The most edits for one call of `send`."""
+    """The highest total `weight` for one call of `send`, which must end within a request's time."""
+
+    @property
+    def weight(self) -> int:
+        return 1
 
     @property
     def kind(self) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -199,5 +200,6 @@ def _suggestion(typed: str, known: Collection[str]) -> str:
     return f"; did you mean {close}?" if (close := closest(typed, known)) else f"; expected {', '.join(known)}"
 
 
+@functools.lru_cache(maxsize=256)
 def _letters(word: str) -> str:
     return word.lower().replace("-", "").replace("_", "")

@@ -164,9 +164,15 @@ def unknown_config(objection: Objection) -> str | None:
 
 def _batches(edits: Sequence[Edit]) -> Iterator[list[Edit]]:
     for (_, kind), run in groupby(edits, lambda each: (each.phase, type(each))):
-        alike = list(run)
-        for start in range(0, len(alike), kind.AT_ONCE):
-            yield alike[start : start + kind.AT_ONCE]
+        batch: list[Edit] = []
+        weight = 0
+        for edit in run:
+            if batch and weight + edit.weight > kind.AT_ONCE:
+                yield batch
+                batch, weight = [], 0
+            batch.append(edit)
+            weight += edit.weight
+        yield batch
 
 
 def _narrowed(declaration: Declaration, edits: Sequence[Edit]) -> Declaration:

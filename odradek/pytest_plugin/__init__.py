@@ -104,7 +104,7 @@ class Settings(NamedTuple):
         paths = files if isinstance(files, list | tuple) else [files]
         if files is not None and not all(isinstance(each, str | os.PathLike) for each in paths):
             raise pytest.UsageError("@pytest.mark.kafka takes a path or a list of paths as cluster_file")
-        named = None if files is None else tuple(map(os.fspath, paths))
+        named = None if files is None else tuple(map(str, paths))
         return cls(int(brokers), tuple(sorted(texts.items())), security, named)
 
 

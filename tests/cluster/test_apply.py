@@ -1,5 +1,7 @@
 """`odradek apply` and `export` on Odradek, and on Apache Kafka 3.9 and 4. Each test has names of its own."""
 
+import json
+
 import pytest
 
 from odradek.client.admin.origins import Origin, write_origin
@@ -324,6 +326,11 @@ class OnEveryBroker:
 
 class TestOnOdradek(OnEveryBroker):
     KIND = "odradek"
+
+    def test_each_request_creates_few_enough_partitions_to_end_in_time(self, root, sent):
+        text = json.dumps({"topics": {f"batched-{number}": {"partitions": 100} for number in range(3)}})
+        assert len(root.changes(text)) == 3
+        assert sent.count("CreateTopics") == 3
 
     def test_a_topic_that_is_being_restored_is_skipped(self, site, root):
         root.ensure("topics: {restored: {partitions: 2, configs: {retention.ms: -1}}}")

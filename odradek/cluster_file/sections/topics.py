@@ -34,11 +34,17 @@ if TYPE_CHECKING:
     from odradek.cluster_file.sections.configs import Described
 
 _FACTOR = "replication-factor"
+_TOPIC_WEIGHT = 5
+"""The controller's work for a topic, in that for a partition."""
 
 
 @dataclass(frozen=True)
 class TopicCreation(ValidatedEdit):
     spec: TopicSpec
+
+    @property
+    def weight(self) -> int:
+        return _TOPIC_WEIGHT + (self.spec.partitions or 1)
 
     @property
     def needs(self) -> str:
@@ -63,6 +69,10 @@ class TopicCreation(ValidatedEdit):
 @dataclass(frozen=True)
 class PartitionGrowth(ValidatedEdit):
     count: int
+
+    @property
+    def weight(self) -> int:
+        return _TOPIC_WEIGHT + self.count
 
     @property
     def needs(self) -> str:

@@ -49,7 +49,9 @@ def apply_declared(
     login = {} if security is None else security.access(security.brokers_user, cluster.bootstrap).java()
     try:
         with client_of(cluster) as client:
-            rollout = prepare(Site(client, registry and registry.admin(), login), wanted, probes_registry=False)
+            rollout = prepare(
+                Site(client, registry.admin() if registry else None, login), wanted, probes_registry=False
+            )
             rollout.require_no_problems(TOPIC_AND_GROUP_KEYS)
             rollout.carry_out()
     except (CommandError, SchemaError, OSError, ApiError) as error:
