@@ -1,4 +1,4 @@
-"""`odradek apply` and `export` on Odradek, and on Apache Kafka 3.9 and 4. Each test has names of its own."""
+"""`odradek apply` and `export`. Each test has names of its own; tests/reference runs them on Apache Kafka."""
 
 import json
 
@@ -349,11 +349,3 @@ class TestOnOdradek(OnEveryBroker):
             keyboard.write(b"y\n")
             assert process.wait(60) == 0
         assert root.exported().topics["asked"].partitions == 2
-
-
-class TestOnKafka3(OnEveryBroker):
-    KIND = "kafka"
-
-
-class TestOnKafka4(OnEveryBroker):
-    KIND = "kraft"
