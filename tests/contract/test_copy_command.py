@@ -5,6 +5,7 @@ import time
 
 import pytest
 
+from odradek.cli.records.consuming.member import GroupMember
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import encode_record, record_bytes
@@ -92,12 +93,22 @@ def test_ranges_and_their_dry_runs(cluster, options, expected):
     assert list(map(int, values(cluster, target))) == expected
 
 
-def test_a_copy_into_its_own_source_ends(cluster):
+def test_a_copy_into_its_own_source_ends_and_repeats_nothing_despite_a_rebalance(cluster, monkeypatch):
+    members, join = [], GroupMember.join
+    monkeypatch.setattr(GroupMember, "join", lambda member, topics: members.append(member) or join(member, topics))
+    on_each_response(monkeypatch, lambda code: len(members) == 1 and members[0].check(["another topic"]))
     records = [b"%d" % number + bytes(100_000) for number in range(9)]
     topic = filled(cluster, records)
     assert wire.produce(cluster.brokers[0], topic, wire.batch(records)).error_code == 0
     assert copy(cluster, topic, topic, "-g", wire.fresh_name("group")).code == 0
-    assert values(cluster, topic) == records * 4
+    assert (values(cluster, topic) == records * 4, len(members)) == (True, 2)
+
+
+def test_partitions_that_other_members_have_are_reported(cluster, monkeypatch):
+    source, join = cluster.create_topic(partitions=3), GroupMember.join
+    monkeypatch.setattr(GroupMember, "join", lambda member, topics: join(member, topics)[:1])
+    done = copy(cluster, source, cluster.create_topic(), "-g", wire.fresh_name("group"))
+    assert "other members of the group have 2 partitions" in done.err
 
 
 def test_a_group_passes_only_what_a_slow_target_has_stored(cluster, monkeypatch):
@@ -163,15 +174,17 @@ def test_a_mistyped_target_is_not_created(cluster):
     assert target not in commands.run("topics", "list", "-b", cluster.bootstrap).out
 
 
-def test_another_cluster(cluster, zookeeper, tmp_path):
+def test_another_cluster(cluster, zookeeper, tmp_path, monkeypatch):
     source = filled(cluster, numbers(3))
     with running_cluster(["odradek"], tmp_path, f"{zookeeper}/{wire.fresh_name()}") as other:
         other.create_topic(source)
         (tmp_path / "client").write_text(f"bootstrap.servers={other.bootstrap}\n")
-        for options in (["--to", other.bootstrap], ["--to-command-config", str(tmp_path / "client")]):
-            done = copy(cluster, source, source, *options)
+        (tmp_path / "profiles").write_text(f'[new]\nbootstrap-server = "{other.bootstrap}"\n')
+        monkeypatch.setenv("ODRADEK_PROFILES", str(tmp_path / "profiles"))
+        for option in (f"--to={other.bootstrap}", f"--to-command-config={tmp_path / 'client'}", "--to-profile=new"):
+            done = copy(cluster, source, source, option)
             assert (done.code, done.err.count("schema ids are not translated")) == (0, 1), done
-        assert (values(other, source), values(cluster, source)) == (numbers(3) * 2, numbers(3))
+        assert (values(other, source), values(cluster, source)) == (numbers(3) * 3, numbers(3))
     done = copy(cluster, source, source, "--to", other.bootstrap, "--request-timeout-ms", "300")
     assert (done.code, other.bootstrap in done.err, cluster.bootstrap in done.err) == (1, True, False), done
     assert copy(cluster, source, source, "--to", cluster.bootstrap).err == ""

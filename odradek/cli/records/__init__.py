@@ -1,1 +1,1 @@
-"""The commands that write, read and delete records, look up offsets, and measure throughput."""
+"""The commands that write, read, copy and delete records, look up offsets, and measure throughput."""

@@ -1,1 +1,1 @@
-"""The consumer behind ``odradek consume``."""
+"""The consumer behind ``odradek consume`` and ``odradek copy``."""
