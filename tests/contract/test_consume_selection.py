@@ -28,6 +28,18 @@ def with_hours(cluster, *batches):
     return topic
 
 
+@pytest.mark.parametrize(("runs", "found"), [([15, 15], ["0", "1", "2"]), ([18], ["0"])])
+def test_a_time_range_reads_on_through_16_mib_of_later_records(cluster, runs, found):
+    topic, now = cluster.create_topic(), wire.now_ms()
+    write(cluster, topic, [0], timestamps=[now - 5 * HOUR_MS])
+    for number, megabytes in enumerate(runs, 1):
+        for _ in range(megabytes):
+            write(cluster, topic, ["x" * 10_000] * 100)
+        write(cluster, topic, [number], timestamps=[now - 5 * HOUR_MS])
+    assert printed(cluster, topic, "--until", "4h") == found
+    assert printed(cluster, topic, "--until", "4h", "--last", "1") == found[-1:]
+
+
 class TestTimeRanges:
     def test_a_clock_that_is_ahead_does_not_end_the_range(self, cluster):
         topic = with_hours(cluster, [5] * 10, [0], [5] * 89, [1] * 5)
@@ -38,17 +50,6 @@ class TestTimeRanges:
         topic = with_hours(cluster, [9, 0, 9, 5], [9, 5, 1, 9])
         assert printed(cluster, topic, "--since", "6h", "--until", "4h") == ["3", "5"]
         assert printed(cluster, topic, "--since", "6h", "--max", "4") == ["1", "3", "5", "6"]
-
-    @pytest.mark.parametrize(("runs", "found"), [([15, 15], ["0", "1", "2"]), ([18], ["0"])])
-    def test_it_reads_on_through_16_mib_of_later_records(self, cluster, runs, found):
-        topic, now = cluster.create_topic(), wire.now_ms()
-        write(cluster, topic, [0], timestamps=[now - 5 * HOUR_MS])
-        for number, megabytes in enumerate(runs, 1):
-            for _ in range(megabytes):
-                write(cluster, topic, ["x" * 10_000] * 100)
-            write(cluster, topic, [number], timestamps=[now - 5 * HOUR_MS])
-        assert printed(cluster, topic, "--until", "4h") == found
-        assert printed(cluster, topic, "--until", "4h", "--last", "1") == found[-1:]
 
     def test_a_group_stays_at_the_first_later_record(self, cluster):
         topic, group = with_hours(cluster, [0], [5, 5, 0, 5], [1]), wire.fresh_name("group")
@@ -149,14 +150,25 @@ main()
 """
 
 
+@pytest.fixture
+def queue(cluster):
+    topic, group = cluster.create_topic(), wire.fresh_name("group")
+    write(cluster, topic, range(1000))
+    return topic, "-g", group, "--from-beginning"
+
+
+@linux_only("the content of a pipe")
+def test_a_reader_that_leaves_is_noticed_with_the_calls_of_macos(cluster, queue):
+    command = [sys.executable, "-c", LIKE_XNU, "consume", "-b", cluster.bootstrap, *queue, "-e"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, env={**os.environ, **python_environment()}) as process:
+        assert process.stdout.readline() == b"0\n"
+        process.stdout.close()
+        assert process.wait(60) == 0
+    assert committed(cluster, queue[2]) == {0: 0}
+
+
 @linux_only("the content of a pipe")
 class TestReaders:
-    @pytest.fixture
-    def queue(self, cluster):
-        topic, group = cluster.create_topic(), wire.fresh_name("group")
-        write(cluster, topic, range(1000))
-        return topic, "-g", group, "--from-beginning"
-
     @staticmethod
     def head(process, reader="head -n 1"):
         head = subprocess.Popen(["sh", "-c", reader], stdin=process.stdout, stdout=subprocess.PIPE)
@@ -187,11 +199,3 @@ class TestReaders:
             ours.close()
             assert (process.wait(60), process.stderr.read()) == (0, b"")
         assert committed(cluster, queue[2]) == {0: offset}
-
-    def test_a_reader_that_leaves_is_noticed_with_the_calls_of_macos(self, cluster, queue):
-        command = [sys.executable, "-c", LIKE_XNU, "consume", "-b", cluster.bootstrap, *queue, "-e"]
-        with subprocess.Popen(command, stdout=subprocess.PIPE, env={**os.environ, **python_environment()}) as process:
-            assert process.stdout.readline() == b"0\n"
-            process.stdout.close()
-            assert process.wait(60) == 0
-        assert committed(cluster, queue[2]) == {0: 0}
