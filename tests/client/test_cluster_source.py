@@ -2,8 +2,11 @@
 
 from confluent_kafka import Producer
 
+from odradek.copying.copier import cluster_source
 from odradek.copying.copier.cluster_source import ClusterSource, tails
+from odradek.copying.copier.rewriting import committed
 from odradek.copying.copier.rounds import Copier
+from odradek.log.errors import CorruptRecordError
 from odradek.log.topic_partition import TopicPartition
 from tests.support import wire
 from tests.support.copy_models import ModelTarget
@@ -69,3 +72,23 @@ def test_more_partitions_than_are_read_at_a_time(cluster, client):
     for number in range(partitions):
         assert values_in(target, TopicPartition(name, number)) == [(0, b"%d" % number)]
     cluster.delete_topic(name)
+
+
+def test_a_partition_that_a_failing_topic_has_crowded_out_of_a_response_is_not_taken_for_empty(
+    cluster, client, monkeypatch
+):
+    names = [cluster.create_topic(wire.fresh_name(prefix), [[0]]) for prefix in "ab"]
+    for name in names:
+        assert not wire.produce(cluster.brokers[0], name, wire.batch([b"x"])).error_code
+
+    def damaged(partition, *more):
+        if partition.topic == names[0]:
+            raise CorruptRecordError("damaged")
+        return committed(partition, *more)
+
+    for name, value in {"committed": damaged, "_LANES": 1, "_MOST_RESPONSE_BYTES": 1}.items():
+        monkeypatch.setattr(cluster_source, name, value)
+    _, target, copier = copier_of(client, *names)
+    copier.catch_up(closing=True)
+    assert list(copier.failures) == names[:1]
+    assert values_in(target, (names[1], 0)) == [(0, b"x")]

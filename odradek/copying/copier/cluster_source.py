@@ -11,7 +11,7 @@ from odradek.client.admin.open_transactions import name_holders
 from odradek.client.admin.topics import TOPIC_PATIENCE_MS, described_topics
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
-from odradek.client.fetcher import Fetcher, FetchSettings
+from odradek.client.fetcher import BY_NAME_VERSION, Fetcher, FetchSettings, request_for
 from odradek.client.offsets import EARLIEST, LATEST, Offsets, find_offsets, maybe_remote
 from odradek.client.routing import Failure, is_retriable
 from odradek.copying.copier.rewriting import committed, mark_of
@@ -122,8 +122,6 @@ class _Reading:
         self._client = client
         self._epochs = epochs
         self._failures: list[TopicFailure] = []
-        self._exhausted: set[TopicPartition] = set()
-        """Their last response had no records, although the log reaches the end of the range."""
         self._fetcher: Fetcher[Committed] = Fetcher(
             client,
             client.clock,
@@ -179,10 +177,7 @@ class _Reading:
             reason = f"{partition} was truncated at the source below offset {first}, up to which it is copied"
             self._failures.append(TopicFailure(partition.topic, reason))
             return None, None
-        self._exhausted.discard(partition)
         if not data.records:
-            if data.last_stable_offset >= stop:
-                self._exhausted.add(partition)
             return first, None
         aborted = ((each.first_offset, each.producer_id) for each in data.aborted_transactions or ())
         try:
@@ -198,12 +193,28 @@ class _Reading:
 
     def _finish_exhausted(self, ranges: Mapping[TopicPartition, range]) -> list[Committed]:
         """End the partitions whose last records compaction has removed, unless a download may be under way."""
-        positions = {each: offset for each, offset in self._fetcher.positions.items() if each in self._exhausted}
+        waiting = self._fetcher.positions.items()
+        positions = {each: offset for each, offset in waiting if self._is_exhausted(each, offset, ranges[each].stop)}
         done = positions.keys() - maybe_remote(self._client, self._client.clock, positions)
         self._fetcher.unassign(done)
         if not done:
             pause(self._client.clock, self._client.retry_backoff_ms)
         return [Committed(each, ranges[each].stop, bytearray(), is_cleaned=True) for each in done]
+
+    def _is_exhausted(self, partition: TopicPartition, offset: int, stop: int) -> bool:
+        """Whether the leader has no batch from `offset` on, although its log reaches `stop`.
+
+        The partition is fetched alone, because it may also have got nothing where another had filled the response.
+        """
+        settings = FetchSettings(_READ_COMMITTED, wait_ms=0, partition_bytes=1, response_bytes=1)
+        try:
+            response = self._client.call_leader(
+                *partition, request_for({partition: offset}, settings, {}), max_version=BY_NAME_VERSION
+            )
+        except (OSError, ApiError):  # the fetcher meets the same, and knows what to do
+            return False
+        answers = [each for topic in response.responses for each in topic.partitions]
+        return any(not each.error_code and not each.records and each.last_stable_offset >= stop for each in answers)
 
 
 def tails(client: ClusterClient, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, Tail]:
