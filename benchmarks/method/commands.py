@@ -1,4 +1,4 @@
-"""Times a whole process, its start included."""
+"""Times a whole process, its start included, against one broker."""
 
 from __future__ import annotations
 
@@ -9,11 +9,26 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import IO
 
-from benchmarks.method.targets import ROOT
+from benchmarks.method.targets import ROOT, OdradekTarget, start_zookeeper
+
+_SETTINGS = {"log.segment.delete.delay.ms": "0", "file.delete.delay.ms": "0"}
+
+
+@contextlib.contextmanager
+def lone_broker() -> Iterator[tuple[OdradekTarget, Path]]:
+    """A running broker that frees the disk of deleted topics at once, and a temporary directory."""
+    with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as stack:
+        directory = Path(name)
+        zookeeper = start_zookeeper(directory)
+        stack.callback(zookeeper.stop)
+        broker = OdradekTarget(directory, zookeeper.connect, _SETTINGS)
+        stack.callback(broker.stop)
+        broker.start()
+        yield broker, directory
 
 
 def odradek(*arguments: str) -> list[str]:

@@ -11,7 +11,6 @@ four times the size as free disk. The memory is the process's peak resident size
 
 from __future__ import annotations
 
-import contextlib
 import shutil
 import tempfile
 from collections.abc import Sequence
@@ -20,16 +19,15 @@ from pathlib import Path
 
 from confluent_kafka import Producer
 
-from benchmarks.method.commands import odradek, timed
+from benchmarks.method.commands import lone_broker, odradek, timed
 from benchmarks.method.rounds import Found, Workloads, limits_of, parser_of, report, run_rounds
-from benchmarks.method.targets import CLOCK, OdradekTarget, start_zookeeper
+from benchmarks.method.targets import CLOCK, OdradekTarget
 from odradek.client.groups.offsets import end_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 
 RECORD = bytes(1_000)
 BATCHES = {"small": 1, "large": 500}
-_SETTINGS = {"log.segment.delete.delay.ms": "0", "file.delete.delay.ms": "0"}
 _KCAT = ("-X", "queued.min.messages=10000000", "-X", "queued.max.messages.kbytes=1000000", "-X", "fetch.wait.max.ms=5")
 
 
@@ -109,13 +107,7 @@ def main() -> None:
     parser.add_argument("--partitions", type=int, nargs="+", default=[10, 1000], help="of each topic (10 1000)")
     options = parser.parse_args()
     megabytes = options.megabytes or (20 if options.quick else 1_000)
-    with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as stack:
-        directory = Path(name)
-        zookeeper = start_zookeeper(directory)
-        stack.callback(zookeeper.stop)
-        broker = OdradekTarget(directory, zookeeper.connect, _SETTINGS)
-        stack.callback(broker.stop)
-        broker.start()
+    with lone_broker() as (broker, directory):
         benches = [
             BackupBench(broker, directory, kind, count, megabytes) for count in options.partitions for kind in BATCHES
         ]

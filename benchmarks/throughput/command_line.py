@@ -12,24 +12,21 @@ The memory is the sum of the processes' peak resident sizes, sampled every 5 ms.
 
 from __future__ import annotations
 
-import contextlib
 import json
-import tempfile
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from benchmarks.method.commands import odradek, timed
+from benchmarks.method.commands import lone_broker, odradek, timed
 from benchmarks.method.rounds import Found, Workloads, limits_of, parser_of, report, run_rounds
-from benchmarks.method.targets import CLOCK, OdradekTarget, start_zookeeper
+from benchmarks.method.targets import CLOCK, OdradekTarget
 from odradek.client.groups.offsets import end_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 
 LINES = 1_000_000
 TOOLS = ("odradek", "kcat")
-_SETTINGS = {"log.segment.delete.delay.ms": "0", "file.delete.delay.ms": "0"}
 _KCAT_PRODUCER = ("enable.idempotence=true", "linger.ms=20", f"queue.buffering.max.messages={LINES}")
 _KCAT_CONSUMER = (f"queued.min.messages={2 * LINES}", "queued.max.messages.kbytes=1000000", "fetch.wait.max.ms=5")
 
@@ -145,13 +142,7 @@ def _workloads(benches: Sequence[Bench], tool: str, number: int) -> Workloads:
 
 def main() -> None:
     options = parser_of(__doc__).parse_args()
-    with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as stack:
-        directory = Path(name)
-        zookeeper = start_zookeeper(directory)
-        stack.callback(zookeeper.stop)
-        broker = OdradekTarget(directory, zookeeper.connect, _SETTINGS)
-        stack.callback(broker.stop)
-        broker.start()
+    with lone_broker() as (broker, directory):
         benches = [Bench(broker, directory, kind, 10 if options.quick else 1) for kind in KINDS]
         tools = {tool: partial(_workloads, benches, tool) for tool in TOOLS}
         outcome = run_rounds(tools, options.rounds or (1 if options.quick else 7), options.only, limits_of(options))

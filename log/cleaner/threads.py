@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import threading
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
@@ -21,13 +20,13 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.platform.helper_process import HelperError
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import NULL_METRICS, Metrics
+from odradek.timer.throttler import Throttler
 from odradek.timer.worker import OnError, Worker, Workers
 
 logger = logging.getLogger("log.cleaner.cleaner_threads")
 
 MIN_MAP_BYTES_PER_THREAD = 1024 * 1024
 MAX_MAP_BYTES_PER_THREAD = 2**31 - 1
-_THROTTLE_INTERVAL_MS = 300
 SHUTDOWN_MS = 30_000
 
 
@@ -57,40 +56,6 @@ class CleanerConfig:
             raise ValueError("log.cleaner.threads must not be negative")
         if self.threads and self.dedupe_buffer_size // self.threads < MIN_MAP_BYTES_PER_THREAD:
             raise ValueError("log.cleaner.dedupe.buffer.size must be at least 1048576 for each of log.cleaner.threads")
-
-
-class Throttler:
-    """Keeps all threads together below a rate in bytes a second, by making them wait. 0 or less is no limit."""
-
-    def __init__(self, rate: float, clock: Clock, metrics: Metrics = NULL_METRICS) -> None:
-        self.rate = rate
-        self._clock = clock
-        self._meter = metrics.meter("kafka.utils", "Throttler", "cleaner-io")
-        self._condition = threading.Condition()
-        self._since_ms = clock.monotonic_ms()
-        self._bytes = 0
-
-    def __call__(self, size: int) -> None:
-        """Counts `size` bytes, and waits when the rate of the last 300 ms or more was too high."""
-        self._meter.mark(size)
-        if not 0 < self.rate < float("inf"):
-            return
-        with self._condition:
-            self._bytes += size
-            now = self._clock.monotonic_ms()
-            elapsed = now - self._since_ms
-            due = self._bytes / self.rate * 1000
-            if elapsed < _THROTTLE_INTERVAL_MS and due < _THROTTLE_INTERVAL_MS:
-                return
-            if due > elapsed:
-                self._clock.wait(self._condition, due - elapsed)
-            self._since_ms = self._clock.monotonic_ms()
-            self._bytes = 0
-
-    def wake(self) -> None:
-        """Ends all waiting, at shutdown."""
-        with self._condition:
-            self._condition.notify_all()
 
 
 class LogCleaner:

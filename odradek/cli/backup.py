@@ -13,7 +13,7 @@ import click
 from rich.filesize import decimal
 
 from odradek.cli.connection.client import F, bootstrap_option, cluster, command_settings
-from odradek.cli.remote.command import opened, store_settings
+from odradek.cli.remote.stores import opened, store_settings
 from odradek.cli.schemas.registry_options import admin_of, chosen_registry, given, registry_options
 from odradek.cli.terminal.copy_progress import copy_progress, throttle_option
 from odradek.cli.terminal.output import is_for_people, note, output_option, rows, say, warn

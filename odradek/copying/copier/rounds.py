@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from odradek.copying.copier.sides import BatchMark, Committed, Piece, Source, SourceTopic, Tail, Target, TopicFailure
-from odradek.log.cleaner.threads import Throttler
 from odradek.log.records.stored_checks import gap_batch
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.clock import Clock
+from odradek.timer.throttler import Throttler
 
 _PASSES = 4
 """How often a round looks at a topic whose start moves past the copier, or that has to be taken afresh."""

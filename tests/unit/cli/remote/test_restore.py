@@ -5,10 +5,11 @@ from unittest.mock import Mock, create_autospec
 
 import pytest
 
-from odradek.cli.remote import command
-from odradek.cli.remote.command import _check_store, store_settings, target_settings
+from odradek.cli.remote import command, stores
+from odradek.cli.remote.command import _check_store
 from odradek.cli.remote.copying import Copier
 from odradek.cli.remote.sources import find_topic, read_source
+from odradek.cli.remote.stores import store_settings, target_settings
 from odradek.cli.remote.target import Target, check_retention
 from odradek.cli.terminal.progress import ByteProgress
 from odradek.client.errors import CommandError
@@ -213,7 +214,7 @@ def site(monkeypatch):
     target.name, target.topic_id.return_value, target.places.return_value = "t", None, [TO]
     target.plan.return_value, target.store_url.return_value = ({}, {}), "file:///made-up"
     target.is_tiered.return_value = False
-    monkeypatch.setattr(command, "open_store", lambda *_, **__: store)
+    monkeypatch.setattr(stores, "open_store", lambda *_, **__: store)
     monkeypatch.setattr(command, "cluster", lambda _: nullcontext(Mock(clock=ManualClock())))
     monkeypatch.setattr(command, "Target", lambda *_: target)
     return store, target

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from odradek.cli.remote import command
+from odradek.cli.remote import stores
 from odradek.log.remote import manifest_format
 from odradek.log.remote.manifest_format import save_displaced
 from odradek.log.remote.store.opening import open_store
@@ -19,7 +19,7 @@ OTHER = PLACE._replace(topic="other", topic_id=b"x" * 16)
 @pytest.fixture
 def store(monkeypatch):
     store = MemoryStore()
-    monkeypatch.setattr(command, "open_store", lambda *_, **__: store)
+    monkeypatch.setattr(stores, "open_store", lambda *_, **__: store)
     monkeypatch.setattr(manifest_format, "PAGE_SEGMENTS", 2)
     store.manifest = History().grow(0, 28).upload(store)
     return store

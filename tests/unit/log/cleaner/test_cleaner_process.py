@@ -17,7 +17,7 @@ import pytest
 from odradek.log.cleaner.cleanable import cleanable_offsets, log_to_clean
 from odradek.log.cleaner.plan import CleaningPlan, plan_cleaning
 from odradek.log.cleaner.process import MIN_BYTES, CleaningProcess, _described, _error
-from odradek.log.cleaner.threads import CleanerConfig, LogCleaner, Throttler
+from odradek.log.cleaner.threads import CleanerConfig, LogCleaner
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptIndexError, LogCleaningAbortedError, LogError, LostFileError, StorageError
 from odradek.log.partition.partition_log import PartitionLog
@@ -28,6 +28,7 @@ from odradek.log.segments.segment import SegmentOffsetOverflowError
 from odradek.platform.helper_link import Message, _to_json
 from odradek.platform.helper_process import HelperError
 from odradek.timer.clock import ManualClock
+from odradek.timer.throttler import Throttler
 from tests.support.appends import append_as_leader
 from tests.support.batches import build_batch, iter_batches
 from tests.unit.log.harness import TP, Harness

@@ -13,12 +13,13 @@ import pytest
 
 from odradek.log.cleaner.manager import CleanerManager
 from odradek.log.cleaner.offset_map import OffsetMap
-from odradek.log.cleaner.threads import CleanerConfig, LogCleaner, Throttler
+from odradek.log.cleaner.threads import CleanerConfig, LogCleaner
 from odradek.log.errors import LogCleaningAbortedError, LogError
 from odradek.log.files.checkpoint import CheckpointFile
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.record import Record
 from odradek.timer.clock import ManualClock, SystemClock
+from odradek.timer.throttler import Throttler
 from odradek.timer.traced_lock import first_in_line
 from tests.support.batches import build_batch
 from tests.support.polling import eventually

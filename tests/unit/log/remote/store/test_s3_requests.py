@@ -12,7 +12,7 @@ import pytest
 
 from odradek.broker.assembly.tiering import _configured
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.cli.remote.command import opened, store_settings
+from odradek.cli.remote.stores import opened, store_settings
 from odradek.log.remote.store.interface import Archived, Conflict, NotFound, StoreError
 from odradek.log.remote.store.opening import SETTING, open_store
 from odradek.log.remote.store.probe import UnsuitableStore, probe
