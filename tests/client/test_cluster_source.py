@@ -8,6 +8,8 @@ from odradek.copying.copier.rewriting import committed
 from odradek.copying.copier.rounds import Copier
 from odradek.log.errors import CorruptRecordError
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.connection import Connection
+from odradek.network.protocol.messages.fetch import FetchResponse
 from tests.support import wire
 from tests.support.copy_models import ModelTarget
 from tests.support.polling import eventually
@@ -92,3 +94,21 @@ def test_a_partition_that_a_failing_topic_has_crowded_out_of_a_response_is_not_t
     copier.catch_up(closing=True)
     assert list(copier.failures) == names[:1]
     assert values_in(target, (names[1], 0)) == [(0, b"x")]
+
+
+def test_a_partition_whose_last_batch_compaction_has_removed_keeps_its_end(client, topic, monkeypatch):
+    """Odradek's cleaner leaves the last batch, so the responses are emptied here."""
+    topic.write(b"a", b"b")
+    receive = Connection.receive_response
+
+    def emptied(*arguments, **options):
+        response = receive(*arguments, **options)
+        for each in response.responses if isinstance(response, FetchResponse) else ():
+            for data in each.partitions:
+                data.records = b""
+        return response
+
+    monkeypatch.setattr(Connection, "receive_response", emptied)
+    _, target, copier = copier_of(client, topic.name)
+    copier.catch_up(closing=True)
+    assert (copier.failures, copier.ends[topic.first], values_in(target, topic.first)) == ({}, 2, [])

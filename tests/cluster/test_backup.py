@@ -184,18 +184,6 @@ def test_a_key_whose_tombstone_was_cleaned_does_not_return(cluster, run):
         assert [each.key for each in cluster.consume(f"copy{number}")] == keys
 
 
-def test_a_partition_that_compaction_has_emptied_keeps_its_end(cluster, run):
-    cluster.create_topic("prices", config={"cleanup.policy": "compact", "delete.retention.ms": 1})
-    producer = Producer(cluster.client_config)
-    for value in (b"1", None):
-        producer.produce("prices", value, b"tea")
-        assert not producer.flush(30)
-    eventually(lambda: cluster.compact("prices") or not cluster.consume("prices"))
-    run("create")
-    run("restore", "--topic", "prices", "--as", "copy")
-    assert content(cluster.client_config, "copy") == [(0, 2, [])]
-
-
 def test_an_open_transaction_is_named_and_left_out(cluster, run):
     cluster.create_topic("orders")
     producer = transact(cluster.client_config, "orders", "c")
