@@ -251,6 +251,22 @@ def test_another_client_reads_them(request, copies, library, isolation):
     assert printed(*command, copies.cluster.bootstrap, isolation, *lasts) == copies.expected
 
 
+def test_kafka_go_waits_at_a_last_gap_without_starting_again(copies, go_reader):
+    cluster = copies.cluster
+    set_origin(cluster, topic := cluster.create_topic(assignment=[[0]]))
+    fill(cluster, topic, 0, copied(0, 1, 2, size=0), gap_batch(3, 4))
+    command = [go_reader, "kafka-go", cluster.bootstrap, "read_committed", f"{topic}:4"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as reader:
+        try:
+            lines = [reader.stdout.readline() for _ in range(3)]
+            wire.pause(2)
+            fill(cluster, topic, 4, copied(4, size=0))
+            lines.append(reader.stdout.readline())
+        finally:
+            reader.kill()
+    assert [int(each.split()[1]) for each in lines] == [0, 1, 2, 4]
+
+
 @ISOLATIONS
 def test_kcat_reads_them(copies, isolation):
     command = [require("kcat"), "-b", copies.cluster.bootstrap, "-Ce", "-X", f"isolation.level={isolation}"]
