@@ -133,7 +133,7 @@ def test_portions_fit_into_a_drain_again_once_the_syncs_are_quick(site):
     sizes = drains_of(site)
     site.slow_syncs(1_000)
     site.cluster.brokers[1].stop()
-    site.wait(lambda: len(sizes) == 2)
+    assert site.cluster.runtime.run(lambda: len(sizes) == 2, 20_000)  # at once, before the second portion's write
     site.slow_syncs(0)
     site.wait(lambda: not site.cluster.brokers[1].up)
     assert sizes == [4, 32, *[4] * 7, 1]
