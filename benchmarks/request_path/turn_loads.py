@@ -9,7 +9,7 @@ from typing import NamedTuple, Protocol
 
 from benchmarks.method.raw_clients import CLASSIC, MODERN, Committer, Fetcher, Producer, Writer
 from odradek.broker.server.broker_server import BrokerServer
-from odradek.network.server.connections.server_connection import ServerConnection
+from odradek.network.server.requests.request import ServerConnection
 
 TURN_TOPIC = "turns"
 PARTITIONS = 20

@@ -25,7 +25,7 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import TOO_COSTLY, Budget, Unfinished
 from odradek.broker.requests.failures import fail_request
 from odradek.broker.requests.fetch.admission import serve
-from odradek.broker.requests.fetch.asked import parse, parse_once
+from odradek.broker.requests.fetch.asked import ParsedFetch, parse, parse_once
 from odradek.broker.requests.fetch.responses import FIRST_VERSION_OF_MAGIC_2
 from odradek.broker.requests.registry import Call, api
 from odradek.network.protocol.api import ApiKey
@@ -60,7 +60,11 @@ def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Un
             continue
         try:
             # Each partition may have a topic of its own, which is an entry too.
-            asked, session_id, epoch = parsed = request.parsed or parse_next(request, 2 * most)
+            parsed = (
+                kept.fields
+                if (kept := request.parsed) and isinstance(kept, ParsedFetch)
+                else parse_next(request, 2 * most)
+            )
         except TooManyEntriesError:
             costly.append((request, TOO_COSTLY))
             left -= most // 8
@@ -68,11 +72,12 @@ def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Un
         except Exception as error:
             fail_request(request, broker, error)
             continue
+        asked, session_id, epoch = parsed
         session, cost = sessions.get(session_id) if session_id else None, asked.count
         if epoch > 0 and session is not None and (held := session.cost()) > cost:
             cost = held
         if cost > most:
-            request.parsed = parsed
+            request.parsed = ParsedFetch(parsed)
             costly.append((request, TOO_COSTLY))
             left -= asked.count // 8  # parsing is a small part of the cost
         else:

@@ -26,7 +26,7 @@ from odradek.broker.config.share_settings import ShareGroupSettings
 from odradek.broker.coordinators.groups.consumer.config import is_enabled as serves_consumer_groups
 from odradek.broker.coordinators.transactions.producer_ids import ProducerIdManager, make_producer_id_source
 from odradek.broker.quotas.manager import Quotas
-from odradek.broker.requests.context import Administration, BrokerContext
+from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.security.listeners import ListenerSecurity, ListenerTrial
@@ -45,22 +45,22 @@ def start_administration(
     passwords: StoredPasswords,
     security: ListenerSecurity,
     channel: ControllerChannel,
-) -> Administration:
+) -> None:
     config, zk, zk_admin = context.config, context.zk, context.zk_admin
-    topics = _make_topic_admin(context, scheduler)
+    topics = context.topic_admin = _make_topic_admin(context, scheduler)
     started.add("topic administration", topics.shutdown)
     topics.defaults.start(scheduler)
-    creation = AutoTopicCreation(config, topics, context.clock, lambda: context.is_controller)
+    context.auto_topic_creation = AutoTopicCreation(config, topics, context.clock, lambda: context.is_controller)
     trials = Trials(ListenerTrial(security), security.lockouts.check)
-    configs = ConfigAdmin(config, passwords, zk, zk_admin, trials, context.has_kafka4, context.has_tiering)
+    context.config_admin = ConfigAdmin(config, passwords, zk, zk_admin, trials, context.has_kafka4, context.has_tiering)
     own, edit = f"brokers/{config.broker_id}", zk_admin.edit_configs()
     PasswordRotation(passwords, partial(edit.config, own), partial(edit.change_configs, own), scheduler).start()
-    view = ConfigView(config, context.has_kafka4)
+    context.config_view = ConfigView(config, context.has_kafka4)
     source = make_producer_id_source(config, channel, zk, scheduler, lambda: context.broker_epoch)
-    producer_ids = ProducerIdManager(source, scheduler, context.clock)
+    context.producer_ids = ProducerIdManager(source, scheduler, context.clock)
     logs = context.replica_manager.log_manager.env
-    origins = OriginAdmin(zk, logs.filling, logs.copies)
-    return Administration(topics, creation, configs, view, origins, ShareGroupSettings(config), producer_ids)
+    context.origin_admin = OriginAdmin(zk, logs.filling, logs.copies)
+    context.share_settings = ShareGroupSettings(config)
 
 
 def follow_configs(

@@ -10,7 +10,7 @@ from odradek.broker.assembly.stopping import Started
 from odradek.broker.config.dynamic.change_listener import DynamicBrokerConfig
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.config.listener_values import Levels, ListenerValues
-from odradek.broker.requests.context import Authorization, BrokerContext
+from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher, noted_call
 from odradek.broker.security.acl.authorizer import AclAuthorizer
 from odradek.broker.security.acl.plugins import OwnAuthorizer, make_authorizer
@@ -59,14 +59,14 @@ def secure_listeners(
     return security
 
 
-def start_authorization(context: BrokerContext, started: Started, dispatcher: Dispatcher) -> Authorization:
-    """Returns once the authorizer can decide."""
+def start_authorization(context: BrokerContext, started: Started, dispatcher: Dispatcher) -> None:
+    """Make the authorizer, and return once it can decide."""
     authorizer = make_authorizer(context.config, context.zk, context.clock, context.workers)
     if not authorizer.allows_everything:
         dispatcher.make_call = noted_call
     if isinstance(authorizer, (AclAuthorizer, OwnAuthorizer)):
         started.add("authorizer", authorizer.close)
-    return Authorization(authorizer, authorizer if isinstance(authorizer, AclAuthorizer) else None)
+    context.authorizer, context.acls = authorizer, authorizer if isinstance(authorizer, AclAuthorizer) else None
 
 
 def _make_sasl(context: BrokerContext, scheduler: Scheduler, credentials: ScramCredentials) -> SaslListeners:

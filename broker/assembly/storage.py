@@ -13,7 +13,7 @@ from odradek.broker.cluster.controller_channel import ControllerChannel
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.tiering import is_tiered, refuse_start, report_missing_store
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
-from odradek.broker.requests.context import BrokerContext, Storage
+from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.conversion_queue import ConversionQueue
 from odradek.broker.requests.fetch_session_cache import Bounds, SessionCache
 from odradek.log.management.manager import LogManager
@@ -81,8 +81,8 @@ def check_deletions(context: BrokerContext, scheduler: Scheduler, logs: LogManag
     return check
 
 
-def make_storage(context: BrokerContext, scheduler: Scheduler, logs: LogManager, channel: ControllerChannel) -> Storage:
-    """The caller starts and stops the replica manager."""
+def make_storage(context: BrokerContext, scheduler: Scheduler, logs: LogManager, channel: ControllerChannel) -> None:
+    """Make the replica manager and the bounds of fetches. The caller starts and stops the manager."""
     config = context.config
     manager = make_replica_manager(
         config,
@@ -100,8 +100,9 @@ def make_storage(context: BrokerContext, scheduler: Scheduler, logs: LogManager,
         rebuilds=None if context.tiering is None else context.tiering.rebuilds,
     )
     slots = config.get_int("max.incremental.fetch.session.cache.slots")
-    bounds = Bounds(SessionCache(slots, context.clock, context.chance, context.metrics))
-    return Storage(manager, RoleChanges(manager), bounds, config.get_int("fetch.max.bytes"))
+    context.fetch_bounds = Bounds(SessionCache(slots, context.clock, context.chance, context.metrics))
+    context.fetch_max_bytes = config.get_int("fetch.max.bytes")
+    context.replica_manager, context.role_changes = manager, RoleChanges(manager)
 
 
 def start_conversions(context: BrokerContext, started: Started, max_files: int) -> None:

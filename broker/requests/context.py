@@ -1,16 +1,12 @@
 """What a handler can reach: the parts of one running broker.
 
-`BrokerServer` sets the foundations below and then adds the subsystems, in start-up order. Handlers run only after
-request processing is enabled, when every field is set.
-
-A subsystem is the frozen group of components that one function of `assembly` returns. `BrokerContext` inherits their
-fields, so that a handler reaches any component in one attribute access.
+`BrokerServer` sets the foundations, and then the functions of `assembly` set the parts of each subsystem, in start-up
+order. Handlers run only after request processing is enabled, when every field is set.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.broker.cluster.features import Features
@@ -66,47 +62,6 @@ if TYPE_CHECKING:
     from odradek.timer.news import News
 
 
-@dataclass(frozen=True, eq=False, repr=False)
-class Storage:
-    replica_manager: ReplicaManager
-    role_changes: RoleChanges
-    fetch_bounds: Bounds
-    fetch_max_bytes: int
-
-
-@dataclass(frozen=True, eq=False, repr=False)
-class Administration:
-    topic_admin: TopicAdmin
-    auto_topic_creation: AutoTopicCreation
-    config_admin: ConfigAdmin
-    config_view: ConfigView
-    origin_admin: OriginAdmin
-    share_settings: ShareGroupSettings
-    producer_ids: ProducerIdManager
-
-
-@dataclass(frozen=True, eq=False, repr=False)
-class Shares:
-    share_partitions: Callable[[], SharePartitions]
-    share_coordinator: ShareCoordinator
-    share_persister: Persister
-    dead_letters: DeadLetterQueue
-
-
-@dataclass(frozen=True, eq=False, repr=False)
-class Coordinators:
-    group_coordinator: GroupCoordinator
-    txn_coordinator: TransactionCoordinator
-    transaction_verifier: TransactionVerifier
-    partition_adder: PartitionAdder
-
-
-@dataclass(frozen=True, eq=False, repr=False)
-class Authorization:
-    authorizer: Authorizer
-    acls: AclAuthorizer | None
-
-
 class CoordinatorHooks(Protocol):
     """A coordinator whose state lives in the partitions of an internal topic."""
 
@@ -119,7 +74,7 @@ class CoordinatorHooks(Protocol):
         ...
 
 
-class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization):
+class BrokerContext:
     """The collaborators of one broker. One instance lives as long as its `BrokerServer`."""
 
     config: KafkaConfig
@@ -140,8 +95,27 @@ class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization
     cluster_id: str
     broker_id: int
 
-    # Unlike its subsystems, the context is filled step by step.
-    __setattr__, __delattr__ = object.__setattr__, object.__delattr__
+    replica_manager: ReplicaManager
+    role_changes: RoleChanges
+    fetch_bounds: Bounds
+    fetch_max_bytes: int
+    topic_admin: TopicAdmin
+    auto_topic_creation: AutoTopicCreation
+    config_admin: ConfigAdmin
+    config_view: ConfigView
+    origin_admin: OriginAdmin
+    share_settings: ShareGroupSettings
+    producer_ids: ProducerIdManager
+    share_partitions: Callable[[], SharePartitions]
+    share_coordinator: ShareCoordinator
+    share_persister: Persister
+    dead_letters: DeadLetterQueue
+    group_coordinator: GroupCoordinator
+    txn_coordinator: TransactionCoordinator
+    transaction_verifier: TransactionVerifier
+    partition_adder: PartitionAdder
+    authorizer: Authorizer
+    acls: AclAuthorizer | None
 
     def __init__(self) -> None:
         self.served_versions: dict[int, tuple[int, int]] = {}
@@ -184,11 +158,6 @@ class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization
         """Called with the epochs of each UpdateMetadata request that is about to be applied."""
         self.apply_group_configs: Callable[[str], None] = lambda group_id: None
         """Applies the stored configs of a group without waiting for their notification. It waits for ZooKeeper."""
-
-    def add(self, subsystem: object) -> None:
-        """Give handlers the components of a subsystem, which is an instance of a base class."""
-        for name, component in vars(subsystem).items():
-            setattr(self, name, component)
 
     @property
     def is_controller(self) -> bool:

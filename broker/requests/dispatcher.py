@@ -82,7 +82,7 @@ class Dispatcher:
         lowest, highest = handler.min_version, handler.max_version
         group, costly = [], []
         for request in requests:
-            if request.held is not None and not resumes(request):
+            if request.held is not None and not resumes(request, request.held):
                 continue
             if not lowest <= request.header.api_version <= highest and key != _API_VERSIONS:
                 self._refuse_version(request, handler)

@@ -15,15 +15,14 @@ from __future__ import annotations
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
-from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
 
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot
 from odradek.broker.config.dynamic.change_listener import ConfigListener
 from odradek.broker.requests.parking import Cause, Parking, Tests, Wait
-from odradek.network.server.requests.request import Request
+from odradek.network.server.requests.request import HoldState, Request
 from odradek.timer.clock import Clock
 
 MAX_ENTRIES: Final = 10_000
@@ -41,9 +40,14 @@ _MAX_EXPIRIES: Final = 3
 _MAX_HOLDS: Final = 8
 """A request is held at most this often, even if its causes end at once and come back."""
 
+M = TypeVar("M")
 
-class Deletions:
-    """Lock-free: the metadata cache serializes `note`, and every other access is one step."""
+
+class DeletedTopics:
+    """The names and ids of recently deleted topics, for which no request is held.
+
+    Lock-free: the metadata cache serializes `note`, and every other access is one step.
+    """
 
     def __init__(self) -> None:
         self._times_ns: OrderedDict[str | bytes, int] = OrderedDict()
@@ -108,27 +112,14 @@ class Rounds:
             return begun
 
 
-@dataclass(slots=True)
-class Held:
-    """What a request keeps from one dispatch to the next, in `Request.held`."""
-
-    deadline_ms: int
-    memo: Any = None
-    """Its handler notes here what it must not do twice."""
-    goes_stale: bool = False
-    """It must not take effect once its connection has closed, since its client may have sent newer requests."""
-    sender: Hashable = None
-    holds_left: int = _MAX_HOLDS
+def memo_of(request: Request, kind: type[M]) -> M | None:
+    """Return what its handler has noted at the request's last hold, or None if it has noted nothing of this kind."""
+    return memo if request.held is not None and isinstance(memo := request.held.memo, kind) else None
 
 
-def memo_of(request: Request) -> Any:
-    """Returns None for a request that has not been held."""
-    return None if request.held is None else request.held.memo
-
-
-def resumes(request: Request) -> bool:
+def resumes(request: Request, held: HoldState) -> bool:
     """Whether a request that was held is served again. If not, it has been dropped, and its connection is read on."""
-    if request.held.goes_stale and request.is_gone:
+    if held.goes_stale and request.is_gone:
         request.respond(None)
         return False
     return True
@@ -147,7 +138,7 @@ class Holds:
     def __init__(self, parking: Parking) -> None:
         self.max_ms = 0
         self.rounds = Rounds()
-        self.deletions = Deletions()
+        self.deletions = DeletedTopics()
         self.config_listeners: list[ConfigListener] = []
         self.named_topics: set[str] = set()
         """A controller has named these internal topics to this broker."""
@@ -167,7 +158,7 @@ class Holds:
         request: Request,
         causes: Tests,
         *,
-        memo: Any = None,
+        memo: object = None,
         goes_stale: bool = False,
         sender: Hashable = None,
         then: Callable[[], None] | None = None,
@@ -184,11 +175,11 @@ class Holds:
         expiries = request.connection.expired_holds_ms
         if len(expiries) == _MAX_EXPIRIES and now - expiries[0] < SUSPENSION_MS:
             return None
-        held = request.held or Held(now + self.max_ms)
+        held = request.held or HoldState(now + self.max_ms, _MAX_HOLDS)
         causes = {key: has_ended for key, has_ended in causes.items() if not self._is_suspended(key, sender, now)}
         if not (causes and held.holds_left and now < held.deadline_ms):
             return None
-        end = partial(self._end, then or request.dispatch_again)
+        end = partial(self._end, held, then or request.dispatch_again)
         if (wait := self._parking.admit(request, Cause.HOLD, causes, held.deadline_ms - now, end)) is None:
             return None
         held.holds_left -= not is_contested
@@ -216,8 +207,8 @@ class Holds:
                 self._suspended[key] = current._replace(met_ms=now_ms)
         return lasts and (sender in senders or len(senders) == _MAX_SENDERS)
 
-    def _end(self, then: Callable[[], None], request: Request, lasting: Tests) -> None:
-        held, connection = request.held, request.connection
+    def _end(self, held: HoldState, then: Callable[[], None], request: Request, lasting: Tests) -> None:
+        connection = request.connection
         if lasting:
             connection.expired_holds_ms = (*connection.expired_holds_ms, held.deadline_ms)[-_MAX_EXPIRIES:]
         with self._lock:

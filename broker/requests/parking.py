@@ -2,14 +2,15 @@
 
 A `Wait` has a cause, a deadline and an outcome. Its request blocks its connection, but no thread.
 
-| Cause        | Its rules                | Deadline                            | Without room                     |
-|--------------|--------------------------|-------------------------------------|----------------------------------|
-| `HOLD`       | `hold_limits.py`         | `odradek.request.hold.max.ms`       | Kafka's retriable error          |
-| `ISOLATION`  | `gates/isolation.py`     | A write's timeout, or else a second | The connection is closed         |
-| `DISK`       | `gates/stalled_disks.py` | None for Produce, or else a second  | The error of a stalled directory |
-| `BUSY_GROUP` | `gates/busy_groups.py`   | That of the group's line            | COORDINATOR_NOT_AVAILABLE        |
-| `START`      | `gates/start.py`         | Five seconds after the start        | The connection is closed         |
-| `CONVERSION` | `conversion_queue.py`    | None                                | The handler's thread converts    |
+| Cause          | Its rules                | Deadline                            | Without room                     |
+|----------------|--------------------------|-------------------------------------|----------------------------------|
+| `HOLD`         | `hold_limits.py`         | `odradek.request.hold.max.ms`       | Kafka's retriable error          |
+| `ISOLATION`    | `gates/isolation.py`     | A write's timeout, or else a second | The connection is closed         |
+| `DISK`         | `gates/stalled_disks.py` | None for Produce, or else a second  | The error of a stalled directory |
+| `BUSY_GROUP`   | `gates/busy_groups.py`   | That of the group's line            | COORDINATOR_NOT_AVAILABLE        |
+| `START`        | `gates/start.py`         | Five seconds after the start        | The connection is closed         |
+| `CONVERSION`   | `conversion_queue.py`    | None                                | The handler's thread converts    |
+| `VERIFICATION` | `produce/verdicts.py`    | That of the coordinator's request   | NOT_ENOUGH_REPLICAS              |
 
 All share `MAX_BYTES`. A cause gets at most half of what the others leave, so none can starve another. The controller's
 requests are never parked.
@@ -45,6 +46,7 @@ class Cause(Enum):
     BUSY_GROUP = auto()
     START = auto()
     CONVERSION = auto()
+    VERIFICATION = auto()
 
 
 def resume(request: Request, lasting: Tests) -> None:

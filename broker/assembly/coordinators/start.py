@@ -14,7 +14,7 @@ from odradek.broker.assembly.coordinators.share_state import ShareState
 from odradek.broker.assembly.coordinators.transactions import Transactions
 from odradek.broker.assembly.stopping import Started
 from odradek.broker.cluster.missed_deletions import MissedDeletions
-from odradek.broker.requests.context import BrokerContext, Coordinators, Shares
+from odradek.broker.requests.context import BrokerContext
 from odradek.controller.topic_names import INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
 from odradek.controller.zk.session import ZkError
 from odradek.controller.zk.znodes import paths
@@ -29,14 +29,16 @@ logger = logging.getLogger("broker.topics.auto_topic_creation")
 RETRY_MS = 1_000
 
 
-def start_shares(context: BrokerContext, scheduler: Scheduler, started: Started) -> Shares:
+def start_shares(context: BrokerContext, scheduler: Scheduler, started: Started) -> None:
     state = ShareState(context, scheduler)
     started.add("share coordinator", state.shutdown)
     context.coordinator_hooks[SHARE_TOPIC] = state.coordinator
-    return Shares(LazySharePartitions(context, scheduler), state.coordinator, state.persister, state.dead_letters)
+    context.share_partitions = LazySharePartitions(context, scheduler)
+    context.share_coordinator, context.share_persister = state.coordinator, state.persister
+    context.dead_letters = state.dead_letters
 
 
-def start_coordinators(context: BrokerContext, scheduler: Scheduler, started: Started) -> Coordinators:
+def start_coordinators(context: BrokerContext, scheduler: Scheduler, started: Started) -> None:
     share_services = BrokerShareServices(context)
     started.add("share group look-ups", share_services.shutdown)
     groups = context.coordinator_hooks[OFFSETS_TOPIC] = make_group_coordinator(context, share_services)
@@ -54,7 +56,8 @@ def start_coordinators(context: BrokerContext, scheduler: Scheduler, started: St
     internal_topics = InternalTopicCheck(context, scheduler, counts)
     internal_topics.start()
     context.internal_topic_listeners.append(internal_topics.on_topic)
-    return Coordinators(groups, transactions.coordinator, transactions.verifier, transactions.partition_adder)
+    context.group_coordinator, context.txn_coordinator = groups, transactions.coordinator
+    context.transaction_verifier, context.partition_adder = transactions.verifier, transactions.partition_adder
 
 
 class InternalTopicCheck:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from operator import attrgetter
 from struct import Struct
 from typing import Final
@@ -10,7 +11,7 @@ from typing import Final
 from odradek.broker.requests.fetch_session_cache import FINAL_EPOCH
 from odradek.network.protocol.codec.rows import Row
 from odradek.network.protocol.messages.fetch import FetchRequest
-from odradek.network.server.requests.request import Request
+from odradek.network.server.requests.request import ParsedRequest, Request
 
 FIRST_VERSION_WITH_TOPIC_IDS: Final = 13
 _DECODERS: Final = FetchRequest.decode_rows
@@ -57,6 +58,13 @@ settings_of: Final = attrgetter(
 
 Parsed = tuple[Asked, int, int]
 """With the session id and epoch."""
+
+
+@dataclass(slots=True)
+class ParsedFetch(ParsedRequest):
+    """What a Fetch request that is too costly for the event loop takes to the pool."""
+
+    fields: Parsed
 
 
 def parse(request: Request, max_entries: int) -> Parsed:

@@ -81,7 +81,8 @@ class ConnectionReader(ClientReader):
                 self.close()
 
     def _put_row(self, topic: Topic, row: Row) -> Wanted:
-        if (known := topic.wanted.get(row[0])) is not None:
+        index, *_ = row
+        if (known := topic.wanted.get(index)) is not None:
             topic.by_row.pop(known.row, None)
         wanted = topic.by_row[row] = self.put(topic, row)
         return wanted

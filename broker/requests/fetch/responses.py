@@ -188,7 +188,9 @@ class Responses:
         return error, current_leader(plain_call(request, self._broker), wanted.partition, _row) or None
 
     def _leaders_in(self, request: Request, topics: list[Row]) -> Sequence[Row]:
-        leaders = {row[6][0] for _, _, rows in topics for row in rows if type(row) is tuple and row[6]}
+        rows = (row for _, _, rows in topics for row in rows if type(row) is tuple)
+        hints = (leader for *_, leader, _snapshot, _aborted, _preferred, _records in rows if leader)
+        leaders = {leader_id for leader_id, _epoch in hints}
         return endpoints(plain_call(request, self._broker), leaders, _row)
 
     def _is_in_doubt(self, request: Request, sent: Sequence[Outcome]) -> bool:

@@ -25,6 +25,9 @@ _STATE: Final = attrgetter("key", "data", "high_watermark", "log_start_offset")
 _WANTED: Final = attrgetter("wanted")
 _RANK: Final = attrgetter("rank")
 
+_INDEX, _EPOCH = 0, 1
+"""The places of the partition and the current leader epoch in a row of `FetchPartition`."""
+
 
 class Session:
     """`lock` guards the epoch, and which reader serves it."""
@@ -92,7 +95,7 @@ class SessionReader(ClientReader):
             if (topic := self.topics.get(topic_id if by_id else name)) is None:
                 topic = self._topic(names.get(topic_id) if by_id else name, topic_id)
             for row in rows:
-                if is_follower and (known := topic.wanted.get(row[0])) and known.row[1] != row[1]:
+                if is_follower and (known := topic.wanted.get(row[_INDEX])) and known.row[_EPOCH] != row[_EPOCH]:
                     known.high_watermark = -1  # a follower discards a response to a request of its former leader epoch
                 self.put(topic, row)
         if asked.forgotten and self.session_id:

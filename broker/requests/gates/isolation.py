@@ -105,7 +105,9 @@ def is_turned_away(broker: BrokerContext, request: Request) -> bool:
     if (named := _NAMED.get(key)) is None:
         return key in _OF_SHARES
     if not request.frame:  # a Produce request that awaits its replicas has kept only its routes
-        return any(broker.isolation.concerns(manager.partitions.get(route.tp)) for route in request.parsed)
+        return any(
+            broker.isolation.concerns(manager.partitions.get(TopicPartition(*each.tp))) for each in request.written
+        )
     try:
         call = Call(request, request.message, broker)
     except ProtocolError:  # the dispatcher refuses it

@@ -37,7 +37,7 @@ def create_and_hold(call: Call[Any], topics: Collection[str], charge: Charge = f
     topic when its partitions have their leaders.
     """
     broker, is_described = call.broker, call.broker.metadata_cache.contains_topic
-    if (earlier := memo_of(call.raw)) is not None:
+    if (earlier := memo_of(call.raw, dict)) is not None:
         return {name: earlier.get(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) for name in topics}
     results, awaited = {}, {}
     for name in topics:

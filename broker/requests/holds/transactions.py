@@ -42,7 +42,7 @@ def ask_coordinator(
     if not holds.max_ms:
         ask(respond)
         return
-    if (memo := memo_of(call.raw)) is not None:
+    if (memo := memo_of(call.raw, tuple)) is not None:
         own, refusal = memo
         if own.is_over:
             respond(refusal)

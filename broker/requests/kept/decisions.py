@@ -76,7 +76,7 @@ class Decision:
 
 def _with_offsets(row: tuple[Any, ...], offset: int) -> tuple[Any, ...]:
     *fields, topics = row
-    return *fields, [(name, id_, [(each[0], offset, *each[2:]) for each in rows]) for name, id_, rows in topics]
+    return *fields, [(name, id_, [(index, offset, *rest) for index, _, *rest in rows]) for name, id_, rows in topics]
 
 
 class Decisions:

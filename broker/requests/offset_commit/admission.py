@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final
 
@@ -20,13 +21,20 @@ from odradek.network.protocol.codec.bounded import MAX_ENTRIES
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.offset_commit import OffsetCommitRequest
 from odradek.network.protocol.uuids import ZERO_UUID
-from odradek.network.server.requests.request import Request
+from odradek.network.server.requests.request import ParsedRequest, Request
 
 TOPIC_IDS_VERSION: Final = 10
 _EPOCHS_VERSION: Final = 9
 _new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
 _partition: Final = lru_cache(maxsize=16384)(TopicPartition)
 """A group's dictionaries find the same object without comparing its fields."""
+
+
+@dataclass(slots=True)
+class ParsedCommit(ParsedRequest):
+    """The decoded fields of an OffsetCommit request."""
+
+    row: tuple[Any, ...]
 
 
 class Commit:
@@ -70,11 +78,10 @@ def read(decisions: Decisions, budget: Budget, request: Request) -> Commit | Non
 
 def row_of(request: Request) -> tuple[Any, ...]:
     """The request's fields, which are decoded once. Raises ProtocolError."""
-    if request.parsed is None:
+    if not isinstance(parsed := request.parsed, ParsedCommit):
         decode = OffsetCommitRequest.decode_rows[request.header.api_version]
-        request.parsed = decode(request.frame, request.body_offset, MAX_ENTRIES)
-    row: tuple[Any, ...] = request.parsed
-    return row
+        parsed = request.parsed = ParsedCommit(decode(request.frame, request.body_offset, MAX_ENTRIES))
+    return parsed.row
 
 
 def check(call: Call[Any], commit: Commit, snapshot: MetadataSnapshot, now_ms: int) -> None:
@@ -86,7 +93,7 @@ def check(call: Call[Any], commit: Commit, snapshot: MetadataSnapshot, now_ms: i
     offsets: dict[TopicPartition, OffsetAndMetadata] = {}
     commit.offsets = offsets
     for name, topic_id, partitions in topics:
-        indexes = [each[0] for each in partitions]
+        indexes = [index for index, _, _, _, _ in partitions]
         if call.header.api_version < TOPIC_IDS_VERSION:
             topic_id = snapshot.topic_ids.get(name, ZERO_UUID)
         elif (name := snapshot.topic_names.get(topic_id)) is None:

@@ -14,6 +14,7 @@ from odradek.broker.requests.contract import Budget
 from odradek.broker.requests.kept.routes import Route, Routes
 from odradek.broker.requests.produce.overtaking import OVERTAKING, overtakes
 from odradek.broker.requests.produce.scans import Scans
+from odradek.broker.requests.produce.verdicts import Verification
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.config import LogConfig
 from odradek.log.errors import InvalidRecordError, LogError
@@ -30,7 +31,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 from odradek.network.protocol.messages.produce import ProduceRequest
 from odradek.network.protocol.origin_tags import FILL_ACKS, FILL_PREFIX
-from odradek.network.server.requests.request import Request
+from odradek.network.server.requests.request import ParsedRequest, Request
 
 _CLIENT: Final = AppendOrigin.CLIENT
 _TOPIC: Final = ResourceType.TOPIC
@@ -55,13 +56,13 @@ Row = tuple[str | None, int, int, list[Topic]]
 
 
 @dataclass(slots=True)
-class Kept:
-    """What a request keeps in `Request.parsed` until its next dispatch. All its other checks are repeated."""
+class ParsedProduce(ParsedRequest):
+    """What a Produce request keeps until its next dispatch. All its other checks are repeated."""
 
     row: Row
     checked: dict[TopicPartition, tuple[LogConfig, CheckedBatch]] = field(default_factory=dict)
     """A batch stays valid while its log has these settings."""
-    verification: Any = None
+    verification: Verification | None = None
     """It counts only in the dispatch that follows it."""
 
 
@@ -72,12 +73,14 @@ class Produce(Write):
     transaction, and `costly` those whose check has exceeded the budget.
     """
 
-    __slots__ = ("costly", "request", "row", "topics", "transactional")
+    __slots__ = ("costly", "request", "row", "sent_topics", "topics", "transactional", "transactional_id")
 
     def __init__(self, request: Request, row: Row) -> None:
-        Write.__init__(self, row[1], row[2])
+        self.transactional_id, acks, timeout_ms, topics = row
+        Write.__init__(self, acks, timeout_ms)
         self.request = request
         self.row = row
+        self.sent_topics = topics if len(topics) < 2 else _each_topic_once(topics)
         self.topics: list[tuple[str, bytes, list[Route]]] = []
         self.transactional: dict[Route, Any] = {}
         self.costly: dict[Route, Any] = {}
@@ -85,13 +88,13 @@ class Produce(Write):
     def sent(self) -> Iterator[tuple[str | bytes, Route, Any]]:
         """Each partition's topic as the request names it, its route, and its records."""
         has_ids = self.request.header.api_version >= _TOPIC_IDS_VERSION
-        for (name, topic_id, routes), (_, _, partitions) in zip(self.topics, self.row[3], strict=True):
+        for (name, topic_id, routes), (_, _, partitions) in zip(self.topics, self.sent_topics, strict=True):
             for route, records in zip(routes, dict(partitions).values(), strict=True):
                 yield topic_id if has_ids else name, route, records
 
-    def keep(self) -> Kept:
+    def keep(self) -> ParsedProduce:
         """Prepare the request for a wait or for the pool, so that it is neither parsed nor decompressed again."""
-        kept: Kept = self.request.parsed or Kept(self.row)
+        kept = parsed_of(self.request) or ParsedProduce(self.row)
         self.request.parsed, kept.verification = kept, None
         for route, batch in self.batches.items():
             if not batch.traits & REFUSED:
@@ -105,6 +108,11 @@ class Produce(Write):
             del checked[tp]
 
 
+def parsed_of(request: Request) -> ParsedProduce | None:
+    """Return what an earlier dispatch of the request has kept."""
+    return request.parsed if isinstance(request.parsed, ParsedProduce) else None
+
+
 def admit(broker: BrokerContext, scans: Scans, budget: Budget, request: Request) -> Produce:
     """Parse a request and check its batches, each of which fails at once or goes to its log.
 
@@ -113,19 +121,18 @@ def admit(broker: BrokerContext, scans: Scans, budget: Budget, request: Request)
     header, memory = request.header, 0
     version = header.api_version
     faults = HEADER_FAULTS | _IS_ZSTD if _ONE_BATCH_VERSION <= version < _ZSTD_VERSION else HEADER_FAULTS
-    if request.parsed is not None:
-        row, faults, request.conversion = request.parsed.row, EVERYTHING, None  # `_with_rules` finds its batches
+    if request.parsed is not None and (kept := parsed_of(request)):
+        row, faults, request.conversion = kept.row, EVERYTHING, None  # `_with_rules` finds its batches
     elif request.size > budget.produce_bytes:
         raise TooCostlyError
     else:
         frame = memoryview(request.frame) if request.size > _MAX_COPIED else request.frame
-        if len((row := _DECODE[version](frame, request.body_offset, budget.produce_entries))[3]) > 1:
-            row = _with_each_topic_once(row)
+        row = _DECODE[version](frame, request.body_offset, budget.produce_entries)
     produce = Produce(request, row)
-    if row[1] == FILL_ACKS:
+    if produce.acks == FILL_ACKS:
         return _admit_copy(broker, scans.routes, budget, produce)
     routes = scans.routes
-    for sent_name, topic_id, partitions in row[3]:
+    for sent_name, topic_id, partitions in produce.sent_topics:
         key = topic_id if version >= _TOPIC_IDS_VERSION else sent_name
         name, known = routes.topics.get(key) or (routes.name_of(key), _NO_ROUTES)
         if broker.authorizer.allows_everything or name is None or may_write(broker, request, _TOPIC, name):
@@ -152,7 +159,7 @@ def _admit_copy(broker: BrokerContext, routes: Routes, budget: Budget, produce: 
     if not budget.may_block:
         raise TooCostlyError
     produce.acks, has_ids = -1, produce.request.header.api_version >= _TOPIC_IDS_VERSION
-    for name, topic_id, partitions in produce.row[3]:
+    for name, topic_id, partitions in produce.sent_topics:
         key = topic_id if has_ids else name
         sent = {routes.find(key, index): records for index, records in dict(partitions).items()}
         produce.topics.append((name, topic_id, list(sent)))
@@ -203,12 +210,12 @@ def _judge(
     return batch.memory_bytes
 
 
-def _with_each_topic_once(row: Row) -> Row:
-    topics: dict[tuple[str, bytes], Topic] = {}
-    for topic in row[3]:
-        if (first := topics.setdefault(topic[:2], topic)) is not topic:
-            first[2].extend(topic[2])
-    return *row[:3], list(topics.values())
+def _each_topic_once(topics: list[Topic]) -> list[Topic]:
+    """Join the partitions of a topic that is named repeatedly. The row stays as it is, since it may be kept."""
+    joined: dict[tuple[str, bytes], list[tuple[int, Any]]] = {}
+    for name, topic_id, partitions in topics:
+        joined.setdefault((name, topic_id), []).extend(partitions)
+    return [(name, topic_id, partitions) for (name, topic_id), partitions in joined.items()]
 
 
 def _refuse_overtakers(produce: Produce) -> None:
@@ -270,8 +277,8 @@ def _with_rules(request: Request, route: Route, batch: CheckedBatch, work: check
     """A scanned batch after the rules of its topic. Raises what `check_batch` raises."""
     if route.config is None:  # the append replaces this with the partition's own error
         return refused(batch.data, ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
-    if request.parsed is not None:
-        config, earlier = request.parsed.checked.get(route.tp, (None, batch))
+    if (kept := parsed_of(request)) is not None:
+        config, earlier = kept.checked.get(route.tp, (None, batch))
         batch = earlier if config is route.config else check_batch(batch.data, _CLIENT, route.config, work)
     elif batch.traits & route.concerns:
         batch = apply_rules(batch, _CLIENT, route.config, work)

@@ -67,7 +67,7 @@ def _begin_wait(broker: BrokerContext, budget: Budget, produce: Produce) -> None
     if produce.waiting:
         request.local_done_ns = request.local_done_ns or request.responder.now_ns()
     request.drop_body(produce.rows if produce.acks else (), traced_fields(request))  # isolation needs its routes
-    del produce.row, produce.batches, produce.transactional
+    del produce.row, produce.sent_topics, produce.batches, produce.transactional
     if terms is not None:
         broker.read_ahead.pass_over(request, terms)
 

@@ -167,7 +167,7 @@ def _may_come(broker: BrokerContext, produce: Produce, topic: str | bytes) -> bo
 
 def _is_denied(broker: BrokerContext, produce: Produce) -> bool:
     """An unknown topic id has no name to authorize, so its sender must at least be allowed to write some topic."""
-    authorizer, connection, name = broker.authorizer, produce.request.connection, produce.row[0]
+    authorizer, connection, name = broker.authorizer, produce.request.connection, produce.transactional_id
     if authorizer.allows_everything:
         return False
     errors = {produce.result(route).error for route in produce.rows}

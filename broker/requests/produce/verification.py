@@ -2,60 +2,29 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import Final
 
-from odradek.broker.coordinators.batch_verification import Errors, Guards, Question, verify_batches
+from odradek.broker.coordinators.batch_verification import verify_batches
 from odradek.broker.coordinators.transactions.verifier import producer_error
 from odradek.broker.replication.results import AppendResult
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import Awaited
-from odradek.broker.requests.produce.admission import Produce, may_write
+from odradek.broker.requests.parking import Cause
+from odradek.broker.requests.produce.admission import Produce, may_write, parsed_of
+from odradek.broker.requests.produce.verdicts import Verification
 from odradek.broker.security.authorization import ResourceType
-from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.server.requests.request import Request
 
 _KNOWS_ABORTABLE_VERSION: Final = 11
 _ADDS_PARTITIONS_VERSION: Final = 12
 
 
-class _Verification:
-    """Its verdict holds for these `logs`."""
-
-    __slots__ = ("_ask", "_request", "errors", "guards", "logs")
-
-    def __init__(self, logs: dict[TopicPartition, PartitionLog | None]) -> None:
-        self.logs = logs
-        self.guards: Guards | None = None
-        self.errors: Errors = {}
-        self._request: Request | None = None
-
-    def ask(self, broker: BrokerContext, question: Question) -> None:
-        if question.adds_partitions:
-            self._ask = partial(broker.partition_adder.add, question)
-        elif broker.txn_coordinator.confirms(question):  # this broker is the coordinator, so it sends no request
-            broker.transaction_verifier.confirm(question)
-        else:
-            self._ask = partial(broker.transaction_verifier.verify, question)
-
-    def park(self, request: Request) -> None:
-        ask, self._request = self._ask, request
-        del self._ask
-        ask()
-
-    def note(self, guards: Guards, errors: Errors) -> None:
-        """Take the verdict, on any thread."""
-        request, self._request = self._request, None
-        self.guards, self.errors = guards, errors
-        if request is not None:
-            request.dispatch_again()
-
-
 def wait_for_verification(broker: BrokerContext, produce: Produce) -> Awaited | None:
-    """None if the request has its verdict, or needs none. It takes the locks of the logs. Raises ApiError."""
-    request, name = produce.request, produce.row[0]
+    """Return the verification to wait for, or None if the request has its verdict or needs none.
+
+    It takes the locks of the logs. Raises ApiError.
+    """
+    request, name = produce.request, produce.transactional_id
     version = request.header.api_version
     adds_partitions = version >= _ADDS_PARTITIONS_VERSION
     if name is None or not (
@@ -66,11 +35,13 @@ def wait_for_verification(broker: BrokerContext, produce: Produce) -> Awaited | 
     for route, records in produce.transactional.items():
         if route in produce.batches:
             logs[route.tp], batches[route.tp] = route.log, records
-    verification = request.parsed and request.parsed.verification
-    if verification is None or verification.logs != logs:
-        verification = _Verification(logs)
-        verify_batches(partial(verification.ask, broker), logs.get, name, batches, verification.note, adds_partitions)
+    verification = None if (kept := parsed_of(request)) is None else kept.verification
+    if verification is None or verification.guards is None or verification.logs != logs:
+        verification = Verification(broker, logs)
+        verify_batches(verification.ask, logs.get, name, batches, verification.note, adds_partitions)
         if verification.guards is None:
+            if not broker.parking.has_room(request, Cause.VERIFICATION):
+                raise ApiError(ErrorCode.NOT_ENOUGH_REPLICAS, "too many writes wait for their coordinators")
             produce.keep().verification = verification
             return verification
     if verification.guards:

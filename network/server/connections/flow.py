@@ -15,10 +15,9 @@ A request that is not told to `read_on` therefore keeps those behind it waiting 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, Generic, Protocol, TypeVar
 
-if TYPE_CHECKING:
-    from odradek.network.server.requests.request import Request
+from odradek.network.protocol.header import RequestHeader
 
 # Reasons not to read; bits of `Flow.pauses`.
 MEMORY: Final = 1  # the memory pool is empty
@@ -31,27 +30,39 @@ SHARE: Final = 64  # it has had its share of this turn
 
 _ALL_BUT_DEPTH: Final = ~DEPTH
 
-Answer = tuple["Request", list[Any] | None]
+
+class OrderedRequest(Protocol):
+    """What a flow needs of a `Request`, which in turn refers to its connection."""
+
+    header: RequestHeader
+    is_ahead: bool
+
+
+R = TypeVar("R", bound=OrderedRequest)
+Answer = tuple[R, list[Any] | None]
 """A request and its response; see `Responder.send`."""
 
 
-class Flow:
-    """Only the processor's thread uses it. Others read `owed` and `pauses`, and change them through the methods."""
+class Flow(Generic[R]):
+    """The order of one connection's requests and responses.
+
+    Only the processor's thread uses it. Others read `owed` and `pauses`, and change them through the methods.
+    """
 
     __slots__ = ("_depth", "_early", "_releases", "in_service", "owed", "pauses", "unsent")
 
     def __init__(self) -> None:
-        self.owed: list[Request] = []
+        self.owed: list[R] = []
         """The requests that have started, in order, until their responses go to the socket or the outbox."""
-        self.unsent: list[Request] = []
+        self.unsent: list[R] = []
         """The writer lists here the requests whose responses are in the outbox."""
         self.pauses = 0
         """The connection is read only while this is 0."""
         self.in_service = False
         """The reader sets this while it serves the connection. It then flushes and reads on by itself."""
         self._depth = 1
-        self._early: dict[Request, Answer] = {}
-        self._releases: dict[Request, Callable[[], None]] = {}
+        self._early: dict[R, Answer[R]] = {}
+        self._releases: dict[R, Callable[[], None]] = {}
 
     # -- reading -------------------------------------------------------------------------------------------------
 
@@ -67,18 +78,18 @@ class Flow:
             self._limit(1)
         return not self.pauses
 
-    def has_room_behind(self, request: Request, depth: int) -> bool:
+    def has_room_behind(self, request: R, depth: int) -> bool:
         """Whether `read_on` would let the next request start at once."""
         return self.pauses == DEPTH and len(self.owed) < depth and self.owed[-1:] == [request]
 
-    def begin(self, request: Request) -> None:
+    def begin(self, request: R) -> None:
         if self.owed:
             request.is_ahead = True
         self.owed.append(request)
         self._depth = 1
         self.pauses |= DEPTH
 
-    def read_on(self, request: Request, depth: int, release: Callable[[], None]) -> None:
+    def read_on(self, request: R, depth: int, release: Callable[[], None]) -> None:
         """See `Request.read_on`."""
         if self.owed and self.owed[-1] is request:
             self._releases[request] = release
@@ -97,7 +108,7 @@ class Flow:
 
     # -- responding ----------------------------------------------------------------------------------------------
 
-    def settles(self, request: Request) -> bool:
+    def settles(self, request: R) -> bool:
         """Whether it is this request's turn. If so, it is no longer owed, and the caller sends its response."""
         owed = self.owed
         if not owed or owed[0] is not request:
@@ -109,23 +120,23 @@ class Flow:
             self.release(request)
         return True
 
-    def keeps(self, answer: Answer) -> bool:
+    def keeps(self, answer: Answer[R]) -> bool:
         """Keep a response until its turn. Returns False if none is owed for its request."""
         request = answer[0]
         return request in self.owed and self._early.setdefault(request, answer) is answer
 
-    def next_due(self) -> Answer | None:
+    def next_due(self) -> Answer[R] | None:
         """Take a kept response whose turn has come."""
         return self._early.pop(self.owed[0], None) if self._early else None
 
-    def close(self) -> list[Answer]:
+    def close(self) -> list[Answer[R]]:
         """Nothing is owed any more. Returns the kept responses; the other requests still wait, and occupy memory."""
         early, self._early = self._early, {}
         self.owed.clear()
         self.pause(CLOSING)
         return list(early.values())
 
-    def release(self, request: Request) -> None:
+    def release(self, request: R) -> None:
         """The request's response has gone, or is dropped. Lock-free: any thread may call this, since only one pops."""
         if (release := self._releases.pop(request, None)) is not None:
             release()

@@ -15,13 +15,12 @@ from typing import TYPE_CHECKING
 
 from odradek.network.protocol.api import ApiKey
 from odradek.network.server.connections.flow import CLOSING, DRAINING
-from odradek.network.server.connections.server_connection import ServerConnection
 from odradek.network.server.limits.connection_budget import CONTENDED_PROVISIONAL_MS, PROVISIONAL_MS, ConnectionBudget
 from odradek.network.server.requests.connection_info import UNKNOWN_SOFTWARE
+from odradek.network.server.requests.request import ServerConnection
 
 if TYPE_CHECKING:
     from odradek.network.sasl.mechanism import Credential
-    from odradek.network.server.connections.server_connection import ServerConnection
     from odradek.network.server.event_loop import EventLoop
     from odradek.network.server.limits.connection_quotas import ConnectionQuotas
     from odradek.timer.clock import Clock

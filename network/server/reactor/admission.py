@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.server.connections.authenticator import SessionExpired
 from odradek.network.server.connections.flow import CLOSING
-from odradek.network.server.connections.server_connection import ServerConnection
+from odradek.network.server.requests.request import ServerConnection
 
 if TYPE_CHECKING:
     from odradek.network.protocol.header import RequestHeader

@@ -8,8 +8,8 @@ from typing import Final
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.header import RequestHeader, decode_request_header
-from odradek.network.server.connections.server_connection import Frame, KnownHeader, ServerConnection
-from odradek.network.server.requests.request import Request, Responder
+from odradek.network.server.connections.state import Frame, KnownHeader
+from odradek.network.server.requests.request import Request, Responder, ServerConnection
 
 _INT: Final = Struct(">i").unpack_from
 _KNOWN_HEADER_BYTES: Final = 1 << 10

@@ -22,7 +22,6 @@ from typing import TYPE_CHECKING
 
 from odradek.network.protocol.api import ApiKey
 from odradek.network.server.config import NEW_CONNECTIONS_PER_PROCESSOR, ListenerConfig
-from odradek.network.server.connections.server_connection import ServerConnection
 from odradek.network.server.connections.table import ConnectionTable
 from odradek.network.server.event_loop import EventLoop
 from odradek.network.server.limits.connection_budget import ConnectionBudget
@@ -36,6 +35,7 @@ from odradek.network.server.requests.connection_info import ANONYMOUS, Connectio
 from odradek.network.server.requests.handler_pool import Handler
 from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.requests.metrics import RequestMetrics
+from odradek.network.server.requests.request import ServerConnection
 from odradek.platform.disk import Block, awaited
 from odradek.timer.executor import MAX_SPARES
 

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Final
 from odradek.network.protocol.api import API
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.server.connections.flow import MEMORY, OUTPUT, SHARE
-from odradek.network.server.connections.server_connection import ServerConnection
 from odradek.network.server.limits.body_buffers import BodyBuffers
 from odradek.network.server.reactor.admission import Admission
 from odradek.network.server.reactor.frames import UnservedError, cut_frames, request_in
@@ -21,7 +20,7 @@ from odradek.network.server.requests.channel import RequestChannel
 from odradek.network.server.requests.handler_pool import Handler, run_request
 from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.requests.refusal import unserved
-from odradek.network.server.requests.request import Request
+from odradek.network.server.requests.request import Request, ServerConnection
 from odradek.timer.news import News
 
 if TYPE_CHECKING:

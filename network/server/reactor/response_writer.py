@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any, cast
 from odradek.network.protocol.file_range import FileRange, release_parts
 from odradek.network.server.connections.flow import CLOSING, OUTPUT, THROTTLED, Answer
 from odradek.network.server.connections.outbox import COLD, DONE, ShortFile, read_small_ranges
-from odradek.network.server.connections.server_connection import ServerConnection
 from odradek.network.server.reactor.baton import Baton, Replaced
+from odradek.network.server.requests.request import ServerConnection
 from odradek.platform.disk import awaited, read_through
 
 if TYPE_CHECKING:
@@ -64,7 +64,7 @@ class ResponseWriter:
         self._wake = wake
         self._queue: deque[tuple[Callable[..., object], tuple[Any, ...]]] = deque()
         # These two are not local to `_send`, so that a thread that takes over finds them.
-        self._due: deque[Answer] = deque()
+        self._due: deque[Answer[Request]] = deque()
         self._ended: list[Request] = []  # for the metrics
         self._stopped = False
 
@@ -135,7 +135,7 @@ class ResponseWriter:
 
     def is_gone(self, request: Request) -> bool:
         """From any thread. While a request is in service its connection is not read, so the system is asked."""
-        connection: ServerConnection = request.link
+        connection = request.link
         # Should it be closed right now, and its number be another's, then the next to ask will know.
         return connection.closed or has_hung_up(connection.fd)
 
@@ -195,14 +195,14 @@ class ResponseWriter:
             except Exception:
                 logger.exception("cannot do what another thread has queued")
 
-    def _send(self, answers: Iterable[Answer]) -> None:
+    def _send(self, answers: Iterable[Answer[Request]]) -> None:
         """Write each response whose turn it is, and keep the others. What the socket leaves goes to the outbox."""
         due, now = self._due, self.now_ns()
         due.extend(answers)
         while due:
             request, parts = due.popleft()
             request.response_dequeued_ns = now
-            connection: ServerConnection = request.link
+            connection = request.link
             flow = connection.flow
             try:
                 if connection.is_lent or not flow.settles(request):

@@ -15,9 +15,8 @@ from odradek.network.protocol.errors import ProtocolError
 from odradek.network.server.reactor.frames import request_in
 
 if TYPE_CHECKING:
-    from odradek.network.server.connections.server_connection import ServerConnection
     from odradek.network.server.reactor.baton import Baton
-    from odradek.network.server.requests.request import Request
+    from odradek.network.server.requests.request import Request, ServerConnection
 
 
 class Successors:
@@ -33,7 +32,7 @@ class Successors:
 
     def peek(self, request: Request, depth: int) -> Request | None:
         """The connection's next request, if it is at hand and fewer than `depth` are unanswered."""
-        connection: ServerConnection = request.link
+        connection = request.link
         ahead = connection.ahead[:1]
         if not ahead or not connection.flow.has_room_behind(request, depth):
             return None

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from odradek.platform.sockets import Selector
 
 if TYPE_CHECKING:
-    from odradek.network.server.connections.server_connection import ServerConnection
+    from odradek.network.server.requests.request import ServerConnection
     from odradek.timer.clock import Clock
 
 

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.file_range import release_message
 from odradek.network.protocol.header import RequestHeader, encode_response_parts
+from odradek.network.server.connections.state import ConnectionState
 
 if TYPE_CHECKING:
     from odradek.network.protocol.api import ApiSpec
@@ -21,7 +23,7 @@ logger = logging.getLogger("network.server.request")
 _API_VERSIONS: Final = int(ApiKey.API_VERSIONS)
 
 
-class Conversion(Protocol):
+class ConversionCost(Protocol):
     """Work on the records of a partition that their format or codec asked for; the log has such figures."""
 
     @property
@@ -29,6 +31,38 @@ class Conversion(Protocol):
 
     @property
     def memory_bytes(self) -> int: ...
+
+
+class ParsedRequest:
+    """What a handler has decoded and checked of a request, for its next dispatch. Each API has its own subclass."""
+
+    __slots__ = ()
+
+
+class WrittenPartition(Protocol):
+    """A partition that a request has written to."""
+
+    @property
+    def tp(self) -> tuple[str, int]: ...
+
+
+@dataclass(slots=True)
+class HoldState:
+    """What a request that has been held keeps from one dispatch to the next."""
+
+    deadline_ms: int
+    holds_left: int
+    memo: object = None
+    """Its handler notes here what it must not do twice."""
+    goes_stale: bool = False
+    """It must not take effect once its connection has closed, since its client may have sent newer requests."""
+    sender: Hashable = None
+
+
+class ServerConnection(ConnectionState["Request"]):
+    """An accepted connection, with the requests that it has started."""
+
+    __slots__ = ()
 
 
 class Responder(Protocol):
@@ -105,10 +139,13 @@ class Request:
         "spec",
         "throttle_time_ms",
         "used_ns",
+        "written",
     )
 
-    shown: Any
+    shown: object
     """For the request log, once the body is dropped."""
+    written: Iterable[WrittenPartition]
+    """The partitions whose replicas it waits for, once the body is dropped."""
     _pool: MemoryPool | None
     """Set only with `pooled`."""
 
@@ -120,7 +157,7 @@ class Request:
         body_offset: int,
         connection: ConnectionInfo,
         responder: Responder,
-        link: Any,
+        link: ServerConnection,
         received_ns: int,
     ) -> None:
         self.header = header
@@ -151,10 +188,8 @@ class Request:
         """Nanoseconds and bytes of memory that conversions of records took, if there were any; for metrics."""
         self.handler: Callable[[Request], None] | None = None
         """If it is set, `dispatch_again` leads here instead of to the server's handler."""
-        self.held: Any = None
-        """The broker keeps its notes on a request here from one dispatch to the next."""
-        self.parsed: Any = None
-        """Its handler keeps here what it need not do again in the next dispatch."""
+        self.held: HoldState | None = None
+        self.parsed: ParsedRequest | None = None
         self.is_ahead = False
         """It has started while earlier requests of its connection were unanswered."""
 
@@ -199,12 +234,12 @@ class Request:
             return (self.local_done_ns if is_done else self.responder.now_ns()) - self.dequeued_ns
         return 0 if self.group is None else (self.responder.now_ns() - self.group[0]) // self.group[1]
 
-    def drop_body(self, parsed: Any, shown: Any) -> None:
+    def drop_body(self, written: Iterable[WrittenPartition], shown: object) -> None:
         """Free the bytes of a request that has taken effect, and keep only these."""
-        self.parsed, self.shown = parsed, shown  # first, since another thread turns to them when it finds no frame
-        self.frame, self._message = b"", None
+        self.written, self.shown = written, shown  # first, since another thread turns to them when it finds no frame
+        self.frame, self._message, self.parsed = b"", None, None
 
-    def converted(self, conversion: Conversion | None) -> None:
+    def converted(self, conversion: ConversionCost | None) -> None:
         """Add what was done to the records of one partition."""
         if conversion is not None:
             time_ns, memory = self.conversion or (0, 0)

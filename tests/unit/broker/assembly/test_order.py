@@ -1,6 +1,5 @@
 """The components of a started broker, and the order in which they stop, also after a failed start."""
 
-import dataclasses
 import inspect
 
 import pytest
@@ -76,7 +75,7 @@ def stopped(monkeypatch):
 
 
 def test_a_running_broker_has_every_component_and_stops_them_in_order(tmp_path, zookeeper, stopped):
-    declared = [name for each in BrokerContext.__mro__ for name in inspect.get_annotations(each)]
+    declared = list(inspect.get_annotations(BrokerContext))
     assert len(declared) == len(set(declared))
     with running_broker(tmp_path, zookeeper, SETTINGS) as (server, _):
         assert [name for name in declared if getattr(server.context, name, None) is None] == []
@@ -91,16 +90,3 @@ def test_a_subsystem_that_fails_halfway_is_stopped_with_all_before_it(tmp_path, 
     with pytest.raises(OSError, match="no transactions"), running_broker(tmp_path, zookeeper, SETTINGS):
         pass
     assert stopped == STOP_ORDER[STOP_ORDER.index("group coordinator") :]
-
-
-@pytest.mark.parametrize("subsystem", BrokerContext.__bases__)
-def test_a_subsystem_is_frozen_and_the_context_is_not(subsystem):
-    components = {field.name: object() for field in dataclasses.fields(subsystem)}
-    group, context = subsystem(**components), BrokerContext()
-    context.add(group)
-    for name, component in components.items():
-        assert getattr(context, name) is component
-        setattr(context, name, None)
-        assert getattr(context, name) is None
-        with pytest.raises(dataclasses.FrozenInstanceError):
-            setattr(group, name, None)

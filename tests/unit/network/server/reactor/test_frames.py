@@ -9,10 +9,10 @@ import pytest
 
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.header import RequestHeader, encode_request_header
-from odradek.network.server.connections.server_connection import ServerConnection
 from odradek.network.server.reactor.baton import Baton
 from odradek.network.server.reactor.frames import UnservedError, cut_frames, request_in
 from odradek.network.server.reactor.successors import Successors
+from odradek.network.server.requests.request import ServerConnection
 
 
 def framed(body, size=None):

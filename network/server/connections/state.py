@@ -5,10 +5,10 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 from io import BytesIO
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Generic
 
 from odradek.network.protocol.api import ApiKey
-from odradek.network.server.connections.flow import Flow
+from odradek.network.server.connections.flow import Flow, R
 from odradek.network.server.connections.outbox import Outbox
 
 if TYPE_CHECKING:
@@ -40,8 +40,8 @@ class KnownHeader:
     unknown_tags: dict[int, bytes] | None
 
 
-class ServerConnection:
-    """Buffers, progress and pending output of a connection. Only its processor touches it."""
+class ConnectionState(Generic[R]):
+    """Buffers, progress and pending output of a connection with requests of type `R`. Only its processor touches it."""
 
     __slots__ = (
         "address",
@@ -80,7 +80,7 @@ class ServerConnection:
         self.fd = transport.fileno()
         self.address = address
         self.authenticator: Authenticator | None = None
-        self.flow = Flow()
+        self.flow: Flow[R] = Flow()
         self.last_active_ns = info.opened_ns = now_ns
         # Input: the next frames that have not started, the bytes behind them, or a part of a large one.
         self.ahead: list[Frame] = []
