@@ -25,7 +25,7 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import TOO_COSTLY, Budget, Unfinished
 from odradek.broker.requests.failures import fail_request
 from odradek.broker.requests.fetch.admission import serve
-from odradek.broker.requests.fetch.asked import ParsedFetch, parse, parse_once
+from odradek.broker.requests.fetch.parsing import ParsedFetch, parse, parse_once
 from odradek.broker.requests.fetch.responses import FIRST_VERSION_OF_MAGIC_2
 from odradek.broker.requests.registry import Call, api
 from odradek.network.protocol.api import ApiKey

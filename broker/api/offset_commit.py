@@ -15,13 +15,13 @@ from functools import partial
 from operator import attrgetter
 from typing import Final
 
+from odradek.broker.requests.caches.decisions import Decisions
 from odradek.broker.requests.checks.groups import by_topic, is_busy, partitions_of
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import TOO_COSTLY, Budget, Unfinished
 from odradek.broker.requests.directories import by_directory
 from odradek.broker.requests.failures import fail_request
 from odradek.broker.requests.holds.coordinators import load_of_groups
-from odradek.broker.requests.kept.decisions import Decisions
 from odradek.broker.requests.offset_commit.admission import TOPIC_IDS_VERSION, Commit, read
 from odradek.broker.requests.offset_commit.storing import Commits
 from odradek.broker.requests.quota_call import is_limited, share_time

@@ -23,11 +23,11 @@ from collections.abc import Callable
 from functools import partial
 from operator import attrgetter
 
+from odradek.broker.requests.caches.routes import Routes
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import TOO_COSTLY, Awaited, Budget, Unfinished
 from odradek.broker.requests.directories import by_directory
 from odradek.broker.requests.failures import fail_request, park_or_fail
-from odradek.broker.requests.kept.routes import Routes
 from odradek.broker.requests.produce.admission import Produce, admit
 from odradek.broker.requests.produce.appending import append, terms_if_certain
 from odradek.broker.requests.produce.conversion import wait_for_conversion

@@ -162,7 +162,7 @@ class LeaderAppender:
         for target, run in runs.items():
             if self.availability.is_fenced(target.tp, target.partition, fence):
                 written = filterfalse(run.has_failed, run.batches)
-                run.aside |= dict.fromkeys(written, ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
+                run.special_results |= dict.fromkeys(written, ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
 
     def _append_run(self, tp: TopicPartition, run: Run, partition: Partition | None) -> None:
         try:
@@ -180,7 +180,7 @@ class LeaderAppender:
             # Followers wait for the log end, consumers and producers for the high watermark.
             check = self._delayed.check_all if moved else self._delayed.fetch.check_and_complete
             self._action_queue.add(partial(check, tp))
-        if run.aside:
+        if run.special_results:
             self._count_each(tp, run)
         else:
             self._metrics.appended(tp.topic, run.size, run.end_offset - run.first_offset, len(run.batches))
@@ -188,12 +188,12 @@ class LeaderAppender:
     def _count_each(self, tp: TopicPartition, run: Run) -> None:
         for sender in run.batches:
             self._count(tp, run, sender)
-        for outcome in run.aside.values():
+        for outcome in run.special_results.values():
             if isinstance(outcome, Exception):
                 drop_frames(outcome)
 
     def _count(self, tp: TopicPartition, run: Run, sender: Any) -> None:
-        outcome, batch = run.aside.get(sender), run.batches[sender]
+        outcome, batch = run.special_results.get(sender), run.batches[sender]
         if not isinstance(outcome, Exception):
             self._metrics.appended(tp.topic, sent_bytes(batch), batch.last_offset_delta + 1)
             if outcome is not None and outcome.conversion is not None:
@@ -226,19 +226,24 @@ def _hand_out(runs: dict[Target, Run]) -> Waits:
     """Give the writes their results. Returns the batches that have to wait, in log order for each partition."""
     waits: Waits = {}
     for target, run in runs.items():
-        index, offsets, aside, may_wait = target.tp.partition, run.offsets, run.aside, not run.is_replicated
+        index, offsets, special_results, may_wait = (
+            target.tp.partition,
+            run.offsets,
+            run.special_results,
+            not run.is_replicated,
+        )
         for write, batch in run.batches.items():
-            if write not in aside:
+            if write not in special_results:
                 write.rows[target] = index, _NONE, offsets[write], -1, run.log_start_offset, (), None, None
             else:
-                write.set_result(target, result := _as_result(aside[write], run.log_start_offset))
+                write.set_result(target, result := _as_result(special_results[write], run.log_start_offset))
                 if result.error:
                     continue
             if may_wait and (write.acks == -1 or (write.acks and run.awaits_flush)):
                 write.waiting += 1
                 waiters = waits.setdefault((target, write.acks, write.timeout_ms), [])
                 waiter = offsets[write] + batch.last_offset_delta, write
-                if aside:  # a repeated batch has the offsets of its first append
+                if special_results:  # a repeated batch has the offsets of its first append
                     insort(waiters, waiter, key=_LAST_OFFSET)
                 else:
                     waiters.append(waiter)
@@ -252,7 +257,7 @@ def _append_the_others(partition: Partition, run: Run, refusals: Mapping[Any, Ex
         return bool(run.batches) and partition.append_run(run)
     finally:
         run.batches = batches
-        run.aside |= refusals
+        run.special_results |= refusals
 
 
 def _as_result(outcome: LogAppendInfo | Exception, log_start_offset: int) -> AppendResult:

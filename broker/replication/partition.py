@@ -339,7 +339,7 @@ class Partition(LeaderSyncs):
             has_enough = not self.remote_replicas or self.suffice(log, self.isr_state.isr)
             batches, epoch = run.batches if has_enough else self._below_min_isr(run, log), self.replica.leader_epoch
             write_run(log, run, fill(log, run, batches, epoch) if log.env.filling else batches, epoch)
-            if run.aside and all(map(run.has_failed, run.batches)):
+            if run.special_results and all(map(run.has_failed, run.batches)):
                 return False
             if is_flush_due(log):
                 run.awaits_flush, self._flush_end = True, run.end_offset
@@ -373,8 +373,8 @@ class Partition(LeaderSyncs):
             f"requirement of {self.effective_min_isr} for partition {self.topic_partition}"
             + (", since brokers on one machine count once" if has_siblings else ""),
         )
-        run.aside |= dict.fromkeys(filter(run.needs_all_replicas, run.batches), error)
-        taken = {sender: batch for sender, batch in run.batches.items() if sender not in run.aside}
+        run.special_results |= dict.fromkeys(filter(run.needs_all_replicas, run.batches), error)
+        taken = {sender: batch for sender, batch in run.batches.items() if sender not in run.special_results}
         if taken:
             self.replica.acknowledged.mark(log)
         return taken

@@ -6,9 +6,9 @@ from collections.abc import Hashable
 from typing import TypeVar
 
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.kept import KeptPurgatory
 from odradek.timer.metrics import Metrics
 from odradek.timer.purgatory import DelayedOperation, Purgatory
+from odradek.timer.reusable import ReusablePurgatory
 from odradek.timer.timer import Timer
 from odradek.timer.worker import Workers
 
@@ -33,7 +33,7 @@ class DelayedOperations:
             )
 
         self.produce = purgatory("Produce", Purgatory[DelayedOperation])
-        self.fetch = purgatory("Fetch", KeptPurgatory)
+        self.fetch = purgatory("Fetch", ReusablePurgatory)
         self.delete_records = purgatory("DeleteRecords", Purgatory[DelayedOperation])
         self.elect_leader = purgatory("ElectLeader", Purgatory[DelayedOperation])
         self.share_fetch: Purgatory[DelayedOperation] | None = None

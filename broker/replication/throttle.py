@@ -121,7 +121,7 @@ def _rate_key(side: str) -> str:
     return f"{side}.replication.throttled.rate"
 
 
-class _Progress(Protocol):
+class _FetchProgress(Protocol):
     @property
     def is_replica_in_sync(self) -> bool: ...
 
@@ -144,7 +144,7 @@ class ReplicaTraffic:
             return False
         return quota.is_exceeded()
 
-    def rests(self, tp: TopicPartition, state: _Progress) -> bool:
+    def rests(self, tp: TopicPartition, state: _FetchProgress) -> bool:
         """Whether this follower rests a partition because of the follower throttle."""
         quota = self.throttles.follower
         return quota.is_throttled(tp) and not state.is_replica_in_sync and quota.is_exceeded()

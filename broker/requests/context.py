@@ -42,9 +42,9 @@ if TYPE_CHECKING:
     from odradek.broker.quotas.manager import Quotas
     from odradek.broker.replication.become_leader_or_follower import RoleChanges
     from odradek.broker.replication.replica_manager import ReplicaManager
+    from odradek.broker.requests.caches.decisions import Decisions
+    from odradek.broker.requests.caches.routes import Routes
     from odradek.broker.requests.fetch_session_cache import Bounds
-    from odradek.broker.requests.kept.decisions import Decisions
-    from odradek.broker.requests.kept.routes import Routes
     from odradek.broker.security.acl.authorizer import AclAuthorizer
     from odradek.broker.security.authorization import Authorizer
     from odradek.broker.security.delegation_tokens import TokenManager

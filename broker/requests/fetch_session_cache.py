@@ -42,7 +42,7 @@ class PartitionKey(NamedTuple):
     partition: int
 
 
-class Session(Protocol):
+class CachedSession(Protocol):
     """What the cache knows of a session. The `privileged` ones are those of the cluster's brokers."""
 
     id: int
@@ -55,7 +55,7 @@ class Session(Protocol):
         """It has left the cache."""
 
 
-S = TypeVar("S", bound=Session)
+S = TypeVar("S", bound=CachedSession)
 
 
 @dataclass(slots=True)

@@ -30,12 +30,12 @@ Terms = tuple[int, int]
 """An estimate of what a waiting write occupies beyond what every request does, and the depth that it allows."""
 
 
-class _Write(Protocol):
+class _AppendedWrite(Protocol):
     @property
     def request(self) -> Request: ...
 
 
-W = TypeVar("W", bound=_Write)
+W = TypeVar("W", bound=_AppendedWrite)
 
 has_more: Final = attrgetter("request.link.ahead")
 """Whether more bytes have arrived with a write."""

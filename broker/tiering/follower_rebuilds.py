@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
-from odradek.broker.replication.follower.followed import AskedLeader
+from odradek.broker.replication.follower.followed import LeaderQueries
 from odradek.broker.replication.follower.rebuilds import Finish
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset
@@ -37,7 +37,7 @@ _NO_RESPONSE = (OSError, ApiError, ProtocolError)
 class _Request(NamedTuple):
     partition: Partition
     log: PartitionLog
-    leader: AskedLeader
+    leader: LeaderQueries
     leader_epoch: int
     local_start: int
     done: Callable[[Finish], None]
@@ -72,7 +72,7 @@ class FollowerRebuilds:
         self._failures = News(clock)
         self._requests: dict[TopicPartition, _Request] = {}  # lock-free: single stores and pops
 
-    def begin(self, partition: Partition, leader: AskedLeader, epoch: int, done: Callable[[Finish], None]) -> bool:
+    def begin(self, partition: Partition, leader: LeaderQueries, epoch: int, done: Callable[[Finish], None]) -> bool:
         tp, log = partition.topic_partition, partition.log
         if log is None or not log.config.remote_storage_enable:
             return False  # the topic's configs reach the brokers one after another

@@ -19,7 +19,7 @@ from odradek.log.files.checkpoint import read_checked, write_checked
 from odradek.log.files.seals import REMOVALS_FILE, UNKNOWN, read_seal
 from odradek.log.integrity.inspection import gaps_between
 from odradek.log.integrity.scrubbing import scrub_segment
-from odradek.log.partition.missing import Cause, overlaps
+from odradek.log.partition.missing import LossCause, overlaps
 from odradek.log.partition.partition_log import PartitionLog
 
 
@@ -92,5 +92,5 @@ def maybe_compacted_below(log: PartitionLog, cleaned: int, *, reads: bool) -> in
     """As `compacted_below`, but a gap between segments counts as compaction unless it is proven damage."""
     known = compacted_below(log, cleaned, reads=reads)
     gaps = log.reading(lambda: gaps_between(log.local.segments, log.local_log_start_offset))
-    ends = (gap.stop for gap in gaps if not overlaps(gap, log.missing.of(Cause.DAMAGE)))
+    ends = (gap.stop for gap in gaps if not overlaps(gap, log.missing.of(LossCause.DAMAGE)))
     return max(known, max(ends, default=0))

@@ -59,10 +59,10 @@ def fill(log: PartitionLog, run: Run, batches: dict[Any, CheckedBatch], leader_e
                     left[sender] = batch
                     continue
             except LogError as error:
-                run.aside[sender] = error
+                run.special_results[sender] = error
             else:  # the sender waits until the replicas have reached this end
                 first = run.offsets[sender] = end - 1 - batch.last_offset_delta
-                run.aside[sender] = LogAppendInfo(first, end - 1, log_start_offset=log.log_start_offset)
+                run.special_results[sender] = LogAppendInfo(first, end - 1, log_start_offset=log.log_start_offset)
     return left
 
 

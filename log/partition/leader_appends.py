@@ -64,8 +64,8 @@ class LogAppendInfo:
 class Run:
     """The batches that one partition takes together, and their outcomes. Each is under a key for its sender.
 
-    A batch that is not in `aside` was stored as sent, and `offsets` has its first offset. `aside` has the error of any
-    other, or the details of an append that has done more. `size` counts the bytes written.
+    A batch that is not in `special_results` was stored as sent, and `offsets` has its first offset. The special
+    result of any other is its error, or the details of an append that has done more. `size` counts the bytes written.
     """
 
     guards: Mapping[Any, VerificationGuard | None] = MappingProxyType({})
@@ -84,19 +84,19 @@ class Run:
         self.needs_all_replicas = needs_all_replicas
         self.batches: dict[Any, CheckedBatch] = {}
         self.offsets: dict[Any, int] = {}
-        self.aside: dict[Any, LogAppendInfo | Exception] = {}
+        self.special_results: dict[Any, LogAppendInfo | Exception] = {}
         self.size = 0
 
     def fail(self, error: Exception) -> None:
         """Fail every batch."""
-        self.aside = dict.fromkeys(self.batches, error)
+        self.special_results = dict.fromkeys(self.batches, error)
 
     def has_failed(self, sender: Any) -> bool:
-        return isinstance(self.aside.get(sender), Exception)
+        return isinstance(self.special_results.get(sender), Exception)
 
     def info(self, sender: Any, leader_epoch: int = -1) -> LogAppendInfo:
         """The outcome of a batch in full. Raises its error if it has failed."""
-        outcome = self.aside.get(sender)
+        outcome = self.special_results.get(sender)
         if isinstance(outcome, Exception):
             raise outcome
         if outcome is None:
@@ -150,7 +150,7 @@ def _write_leading(log: PartitionLog, run: Run, batches: Iterator[_Sent], leader
     first, segment = local.end[0], local.segments.active
     epoch, max_size, latest, last_indexable = segment.window
     room = max_size - segment.records.size if epoch == leader_epoch else -1
-    write = _Write(log.producers, first, room, latest, last_indexable)
+    write = _LogWrite(log.producers, first, room, latest, last_indexable)
     write.log, write.run, write.leader_epoch, write.changes = log, run, leader_epoch, None
     following: _Sent | None = write.take(batches, run.offsets)
     if write.batches:
@@ -158,11 +158,11 @@ def _write_leading(log: PartitionLog, run: Run, batches: Iterator[_Sent], leader
             run.size += write.store()
         except Exception as error:
             failure = _storage_error(log, error)
-            run.aside |= {sender: failure for sender, written in run.offsets.items() if written >= first}
+            run.special_results |= {sender: failure for sender, written in run.offsets.items() if written >= first}
     return following
 
 
-class _Write(SharedWrite):
+class _LogWrite(SharedWrite):
     """One write of a run to its log."""
 
     __slots__ = ("changes", "leader_epoch", "log", "run")
@@ -179,7 +179,7 @@ class _Write(SharedWrite):
             raise batch.detail
         if isinstance(batch.detail, CopiedBatches):
             raise FillError(f"The topic {log.topic_partition.topic} is not being filled, so it takes no copied batches")
-        info = self.run.aside[sender] = _details(batch, self.offset, log.log_start_offset, self.leader_epoch)
+        info = self.run.special_results[sender] = _details(batch, self.offset, log.log_start_offset, self.leader_epoch)
         if not batch.traits & _STAMPED:
             return batch
         final, timed = batch.copy(), stamped(batch, log.env.clock.wall_ms())
@@ -224,7 +224,7 @@ class _Write(SharedWrite):
         return True
 
     def fail(self, sender: Any, error: Exception) -> None:
-        self.run.aside[sender] = _storage_error(self.log, error)
+        self.run.special_results[sender] = _storage_error(self.log, error)
 
     def store(self) -> int:
         """Write the batches, then update their producers. Returns the bytes written."""
@@ -298,7 +298,7 @@ def _details(batch: CheckedBatch, offset: int, log_start_offset: int, leader_epo
 
 def _answer_duplicate(run: Run, sender: Any, offset: int, leader_epoch: int, earlier: BatchMetadata) -> None:
     run.offsets[sender] = offset
-    info = run.aside[sender] = run.info(sender, leader_epoch)
+    info = run.special_results[sender] = run.info(sender, leader_epoch)
     run.offsets[sender] = info.first_offset = earlier.first_offset
     info.last_offset, info.log_append_time, info.duplicate = earlier.last_offset, earlier.timestamp, True
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from odradek.log.files.damage_file import Damage
 
 
-class Cause(Enum):
+class LossCause(Enum):
     DAMAGE = auto()
     """Proven, and stored in `damaged-offsets`. Reads fail there until a repair."""
     UNFLUSHED = auto()
@@ -24,7 +24,7 @@ class Cause(Enum):
 
 
 class Missing(NamedTuple):
-    cause: Cause
+    cause: LossCause
     offsets: range
     damage: Damage | None = None
 
@@ -34,12 +34,12 @@ class MissingRanges(tuple[Missing, ...]):
 
     __slots__ = ()
 
-    def of(self, *causes: Cause) -> list[range]:
+    def of(self, *causes: LossCause) -> list[range]:
         return [each.offsets for each in self if each.cause in causes]
 
 
 NOTHING_MISSING = MissingRanges()
-GAPS = Cause.SHRUNK, Cause.UNEXPLAINED
+GAPS = LossCause.SHRUNK, LossCause.UNEXPLAINED
 """The causes that a comparison with the other replicas turns into damage, or drops."""
 
 

@@ -26,7 +26,7 @@ from odradek.log.journal.link import JournalLink
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
-from odradek.log.partition.missing import NOTHING_MISSING, Cause, Missing, MissingRanges
+from odradek.log.partition.missing import NOTHING_MISSING, LossCause, Missing, MissingRanges
 from odradek.log.partition.start.value import NEW, Start
 from odradek.log.producers.state import ProducerStateManager
 from odradek.log.segments.salvage import committed_in
@@ -256,27 +256,29 @@ class LogBase:
 
     @damage.setter
     def damage(self, found: tuple[Damage, ...]) -> None:
-        self._set_missing(Cause.DAMAGE, [(range(each.first_offset, each.last_offset + 1), each) for each in found])
+        self._set_missing(LossCause.DAMAGE, [(range(each.first_offset, each.last_offset + 1), each) for each in found])
 
     @property
     def gap_offset(self) -> int | None:
         """A view of `missing`: where recovery found offsets missing between segments that were not flushed."""
-        return next((each.start for each in self.missing.of(Cause.UNFLUSHED)), None) if self.missing else None
+        return next((each.start for each in self.missing.of(LossCause.UNFLUSHED)), None) if self.missing else None
 
     @gap_offset.setter
     def gap_offset(self, offset: int | None) -> None:
-        self._set_missing(Cause.UNFLUSHED, [] if offset is None else [(range(offset, offset + 1), None)])
+        self._set_missing(LossCause.UNFLUSHED, [] if offset is None else [(range(offset, offset + 1), None)])
 
     @property
     def is_shortened(self) -> bool:
         """A view of `missing`: whether loading found that records which had been flushed are gone."""
-        return bool(self.missing.of(Cause.TAIL))
+        return bool(self.missing.of(LossCause.TAIL))
 
     @is_shortened.setter
     def is_shortened(self, value: bool) -> None:
-        self._set_missing(Cause.TAIL, [(range(self.log_end_offset, self.log_end_offset + 1), None)] if value else [])
+        self._set_missing(
+            LossCause.TAIL, [(range(self.log_end_offset, self.log_end_offset + 1), None)] if value else []
+        )
 
-    def _set_missing(self, cause: Cause, found: list[tuple[range, Damage | None]]) -> None:
+    def _set_missing(self, cause: LossCause, found: list[tuple[range, Damage | None]]) -> None:
         if found or self.missing.of(cause):
             with self.files_lock:
                 others = (each for each in self.missing if each.cause is not cause)

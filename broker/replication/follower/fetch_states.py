@@ -30,14 +30,14 @@ class InitialFetchState(NamedTuple):
     init_offset: int
 
 
-class ReplicaState(Enum):
+class FetchPhase(Enum):
     TRUNCATING = "truncating"
     FETCHING = "fetching"
     REBUILDING = "waiting for the remote store"
     COMPARING = "asking the leader about records that may be missing"
 
 
-_TRUNCATING, _FETCHING = ReplicaState.TRUNCATING, ReplicaState.FETCHING
+_TRUNCATING, _FETCHING = FetchPhase.TRUNCATING, FetchPhase.FETCHING
 
 
 @dataclass(slots=True, unsafe_hash=True)  # a frozen one takes five times as long to create
@@ -53,7 +53,7 @@ class PartitionFetchState:
     lag: int | None
     current_leader_epoch: int
     delay_until_ms: int
-    state: ReplicaState
+    state: FetchPhase
     last_fetched_epoch: int = -1
 
     @property
@@ -106,7 +106,7 @@ class FetchStates(dict[TopicPartition, PartitionFetchState]):
             self.has_unfetched = True
 
 
-class Wanted:
+class NextFetch:
     """What is asked of the leader, kept up to date. Used by the fetcher's rounds, under its lock."""
 
     def __init__(self, states: FetchStates, item: Item, is_throttling: Callable[[], bool] = lambda: True) -> None:

@@ -19,12 +19,12 @@ from dataclasses import dataclass
 from odradek.broker.config.keys.versions import MetadataVersion
 from odradek.broker.replication.availability import can_follow, hurry_topic_id, may_fetch
 from odradek.broker.replication.follower.fetch_states import (
+    FetchPhase,
     InitialFetchState,
+    NextFetch,
     PartitionFetchState,
-    ReplicaState,
-    Wanted,
 )
-from odradek.broker.replication.follower.followed import LEVELS, AskedLeader, Followed, SupersededError
+from odradek.broker.replication.follower.followed import LEVELS, Followed, LeaderQueries, SupersededError
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.rebuilds import Finish, Rebuilds
 from odradek.broker.replication.follower.room import Room
@@ -32,7 +32,7 @@ from odradek.broker.replication.follower.session import Answer
 from odradek.broker.replication.follower.speed_notices import SpeedNotices
 from odradek.broker.replication.follower.syncs import FollowerSyncs
 from odradek.broker.replication.follower.truncation.alignment import Alignment, Diverged
-from odradek.broker.replication.follower.truncation.copies import Copies, ReadBatches
+from odradek.broker.replication.follower.truncation.copies import CopyComparisons, ReadBatches
 from odradek.broker.replication.follower.truncation.decision import Truncation
 from odradek.broker.replication.follower.truncation.deletions import Deletions
 from odradek.broker.replication.follower.truncation.histories import ReadBatch, needs_comparison
@@ -60,7 +60,7 @@ SHUTDOWN_MS = 30_000
 _STORING_MS = 20
 """How long a fetch may wait while a log start offset is being stored."""
 _UNLISTED_MS = 100
-_COMPARING, _FETCHING = ReplicaState.COMPARING, ReplicaState.FETCHING
+_COMPARING, _FETCHING = FetchPhase.COMPARING, FetchPhase.FETCHING
 
 
 class FailedPartitions:
@@ -133,9 +133,11 @@ class ReplicaFetcher:
             self._worker, side.partitions, failed.add, clock, backoff_ms, self._truncates_on_fetch, metrics
         )
         self._lock, self._states = followed.lock, followed.states
-        self._asked_leader = AskedLeader(leader, followed)
+        self._asked_leader = LeaderQueries(leader, followed)
         truncation = Truncation(self._asked_leader, side.report, side.on_set_aside)
-        self._alignment = Alignment(followed, leader, truncation, side.read, Copies(side.read_all), side.version)
+        self._alignment = Alignment(
+            followed, leader, truncation, side.read, CopyComparisons(side.read_all), side.version
+        )
         self._deletions = Deletions(followed.unlocking(side.ask), truncation)
         self._rebuilt: deque[tuple[TopicPartition, int, Finish]] = deque()  # lock-free: single appends and pops
         self._reserves = side.partitions.availability.disks.reserves
@@ -150,7 +152,7 @@ class ReplicaFetcher:
         self._was_answered = False
         self.answered_ns = 0
         """The monotonic time of the leader's last response to a fetch."""
-        self._wanted = Wanted(self._states, self._item, lambda: self._traffic.throttles.follower.is_exceeded())
+        self._wanted = NextFetch(self._states, self._item, lambda: self._traffic.throttles.follower.is_exceeded())
         self._storing: list[TopicPartition] = []  # the next round looks at their starts again
         disks = side.partitions.availability.disks
         self._syncs = FollowerSyncs(disks, clock, self._worker.wake, lambda: self._worker.is_stopping)
@@ -451,14 +453,14 @@ class ReplicaFetcher:
             self._worker.wake()
 
         if partition is not None and rebuilds.begin(partition, self._asked_leader, epoch, done):
-            self._states.put_last(tp, state.with_(state=ReplicaState.REBUILDING, lag=max(1, end - state.fetch_offset)))
+            self._states.put_last(tp, state.with_(state=FetchPhase.REBUILDING, lag=max(1, end - state.fetch_offset)))
         else:
             self._followed.delay(tp)
 
     def _finish_rebuild(self, tp: TopicPartition, epoch: int, finish: Finish) -> None:
         with self._lock:
             state = self._states.get(tp)
-            if state is None or state.state is not ReplicaState.REBUILDING or state.current_leader_epoch != epoch:
+            if state is None or state.state is not FetchPhase.REBUILDING or state.current_leader_epoch != epoch:
                 return
             try:
                 finish()

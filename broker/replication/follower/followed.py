@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
-from odradek.broker.replication.follower.fetch_states import FetchStates, PartitionFetchState, ReplicaState
+from odradek.broker.replication.follower.fetch_states import FetchPhase, FetchStates, PartitionFetchState
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.metrics import FetcherLagMetrics
 from odradek.broker.replication.partition import Partition
@@ -159,15 +159,13 @@ class Followed:
         log: PartitionLog,
         offset: int,
         lag: int | None,
-        phase: ReplicaState = ReplicaState.FETCHING,
+        phase: FetchPhase = FetchPhase.FETCHING,
     ) -> None:
         epoch = -1 if log.latest_epoch is None else log.latest_epoch
         self.states.put_last(tp, state.with_(fetch_offset=offset, lag=lag, state=phase, last_fetched_epoch=epoch))
 
-    def first_state(self, latest_epoch: int | None) -> ReplicaState:
-        return (
-            ReplicaState.FETCHING if self._truncates_on_fetch and latest_epoch is not None else ReplicaState.TRUNCATING
-        )
+    def first_state(self, latest_epoch: int | None) -> FetchPhase:
+        return FetchPhase.FETCHING if self._truncates_on_fetch and latest_epoch is not None else FetchPhase.TRUNCATING
 
     def partition(self, tp: TopicPartition) -> tuple[Partition | None, PartitionLog | None]:
         """A move between log directories can replace the log, so read `partition.log` again after changing it."""
@@ -207,7 +205,7 @@ class Followed:
 
 
 @dataclass(frozen=True, slots=True)
-class AskedLeader:
+class LeaderQueries:
     """The leader, for work on one partition under the fetcher's lock. Each call goes through `Followed.ask`."""
 
     endpoint: LeaderEndpoint

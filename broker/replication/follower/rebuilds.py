@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
-from odradek.broker.replication.follower.followed import AskedLeader
+from odradek.broker.replication.follower.followed import LeaderQueries
 from odradek.broker.replication.partition import Partition
 
 Finish = Callable[[], None]
@@ -14,7 +14,7 @@ under its lock, unless the leader epoch has changed. Raises only `StorageError` 
 
 
 class Rebuilds(Protocol):
-    def begin(self, partition: Partition, leader: AskedLeader, epoch: int, done: Callable[[Finish], None]) -> bool:
+    def begin(self, partition: Partition, leader: LeaderQueries, epoch: int, done: Callable[[Finish], None]) -> bool:
         """Ask `leader`, and read the store on another thread, which calls `done`. False if nothing was begun.
 
         A later call for the partition replaces an earlier one that is still queued.

@@ -33,7 +33,7 @@ _CLAIMS: Final[dict[int, Claim]] = {Duty.CATCH_UP: Claim.CATCH_UP, Duty.COPY: Cl
 
 
 @dataclass(slots=True)
-class _Order:
+class _AssignedDuty:
     leader_epoch: int
     duty: int | None
     """None from Apache Kafka and earlier releases, which expect a follower to copy until its disk fails."""
@@ -52,7 +52,7 @@ class Room:
         self._leader = leader
         self._disks, self._reserves = availability.disks, availability.disks.reserves
         self._without_reserves = availability.without_reserves
-        self._orders: dict[TopicPartition, _Order] = {}
+        self._orders: dict[TopicPartition, _AssignedDuty] = {}
         self._dropped: dict[TopicPartition, tuple[int, int]] = {}
         """The offset and size of the records that last did not fit. They are not fetched again until they do."""
         self._full: dict[str, bool] = {}
@@ -75,7 +75,7 @@ class Room:
             with self._followed.lock:
                 self._followed.states.changed.update(dict.fromkeys(changed))
 
-    def _tell(self, notice: DiskNotice) -> dict[TopicPartition, _Order]:
+    def _tell(self, notice: DiskNotice) -> dict[TopicPartition, _AssignedDuty]:
         with self._followed.lock:
             epochs = {tp: state.current_leader_epoch for tp, state in self._followed.states.items() if self._full}
         named = {
@@ -89,13 +89,13 @@ class Room:
             answer = self._leader.send_notice(notice)
         except NO_ANSWER as error:
             self._followed.log_failure("reporting free space", error)
-            return {tp: _Order(epochs[tp], Duty.ASK_AGAIN) for tp in named}
+            return {tp: _AssignedDuty(epochs[tp], Duty.ASK_AGAIN) for tp in named}
         if answer is None:
             self._without_reserves.add(self._leader.leader_id)
         else:
             self._without_reserves.discard(self._leader.leader_id)
         duties = {} if answer is None else dict(zip(named, answer.duties, strict=True))
-        return {tp: _Order(epochs[tp], duties.get(tp)) for tp in named}
+        return {tp: _AssignedDuty(epochs[tp], duties.get(tp)) for tp in named}
 
     def _describe(self, log: PartitionLog, leader_epoch: int) -> FullReplica:
         (topic, number), size = log.topic_partition, self._next_bytes(log)

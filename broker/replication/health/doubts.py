@@ -18,7 +18,7 @@ from odradek.log.errors import StorageError
 from odradek.log.integrity.inspection import gaps_between
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.damage import change_gaps
-from odradek.log.partition.missing import Cause, Missing, overlaps
+from odradek.log.partition.missing import LossCause, Missing, overlaps
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.start.events import Inherited
 from odradek.log.recovery.last_run import (
@@ -101,7 +101,10 @@ class Doubts:
         with suppress(StorageError):  # reported: its directory goes offline
             if gaps := log.reading(lambda: gaps_between(log.local.segments, log.local_log_start_offset)):
                 start = 0 if has_shrunk else compacted_below(log, self._logs.first_dirty_offset(log), reads=False)
-                cause, damage = Cause.SHRUNK if has_shrunk else Cause.UNEXPLAINED, log.missing.of(Cause.DAMAGE)
+                cause, damage = (
+                    LossCause.SHRUNK if has_shrunk else LossCause.UNEXPLAINED,
+                    log.missing.of(LossCause.DAMAGE),
+                )
                 found = [Missing(cause, gap) for gap in gaps if gap.start >= start and not overlaps(gap, damage)]
                 change_gaps(log, lambda known: (*known, *found))
 

@@ -62,7 +62,7 @@ class Pause:
 
 
 @dataclass(slots=True)
-class _Order:
+class _DrainOrder:
     """What the leader has yet to report of one request. One task at a time uses it."""
 
     controller_epoch: int
@@ -119,7 +119,7 @@ class Drains:
                     left.append((change, pause))
         self._call_in(now_ms + length_ms + 1 - self._clock.monotonic_ms(), self.review)
         if not is_successor:
-            order = _Order(
+            order = _DrainOrder(
                 controller_epoch, planned.number, left, report, now_ms, planned.can_wait, self.admitted.copy(), done
             )
             self._call_in(0, partial(self._look, order))
@@ -163,7 +163,7 @@ class Drains:
             return None
         return None if partition.replica.take(event).drain is Drain.NONE else partition
 
-    def _look(self, order: _Order) -> None:
+    def _look(self, order: _DrainOrder) -> None:
         waited_ms = self._clock.monotonic_ms() - order.began_ms
         order.appending &= self.admitted
         if not order.appending and order.ends is None:
@@ -191,7 +191,7 @@ class Drains:
         partition = self._partitions.get(tp := TopicPartition(change.topic, change.partition))
         return 0 if partition is None or (log := partition.log) is None else log.env.written_ns.get(tp, 0)
 
-    def _outcome(self, order: _Order, pause: Pause, change: PlannedChange, waited_ms: int) -> DrainOutcome | None:
+    def _outcome(self, order: _DrainOrder, pause: Pause, change: PlannedChange, waited_ms: int) -> DrainOutcome | None:
         """None while a longer wait may help. A pause that an earlier order has begun leaves less time."""
         partition, is_late = pause.partition, order.began_ms + waited_ms >= pause.until_ms - DRAIN_MS + PATIENCE_MS
         log, follower, tp = partition.log, partition.remote_replicas.get(change.successor), partition.topic_partition

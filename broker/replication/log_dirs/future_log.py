@@ -30,14 +30,14 @@ from odradek.platform.files import HeldError
 logger = logging.getLogger("broker.replication.log_dirs.future_log")
 
 
-class Progress(Enum):
+class CopyProgress(Enum):
     GONE = "the partition has no future log any more"
     COPIED = "there is more to copy"
     CAUGHT_UP = "the future log had all that the current one had a moment ago"
 
 
 class Slice(NamedTuple):
-    progress: Progress
+    progress: CopyProgress
     size: int = 0
 
 
@@ -81,9 +81,9 @@ def copy_slice(partition: Partition, max_bytes: int) -> Slice:
     with partition.lock:
         current, future = partition.log, partition.future_log
         if current is None or future is None:
-            return Slice(Progress.GONE)
+            return Slice(CopyProgress.GONE)
         if current.gap_offset is not None:  # a copy would hide the offsets that this replica has to fetch again
-            return Slice(Progress.CAUGHT_UP)
+            return Slice(CopyProgress.CAUGHT_UP)
         _align(partition, current, future)
         cuts = partition.truncations
         offset = future.log_end_offset
@@ -98,16 +98,16 @@ def copy_slice(partition: Partition, max_bytes: int) -> Slice:
     except (EOFError, CorruptRecordError, OffsetOutOfRangeError):
         with partition.lock:
             if is_void() or offset < current.log_start_offset:
-                return Slice(Progress.COPIED)
+                return Slice(CopyProgress.COPIED)
         raise
     with partition.lock:
         if is_void():
-            return Slice(Progress.COPIED)
+            return Slice(CopyProgress.COPIED)
         _append(partition, current, future, data)
         caught_up = future.log_end_offset >= end or not data
     if caught_up and (size := copy_set_aside(current, future, max_bytes)) is not None:
-        return Slice(Progress.COPIED, len(data) + size)
-    return Slice(Progress.CAUGHT_UP if caught_up else Progress.COPIED, len(data))
+        return Slice(CopyProgress.COPIED, len(data) + size)
+    return Slice(CopyProgress.CAUGHT_UP if caught_up else CopyProgress.COPIED, len(data))
 
 
 def waits_for_room(partition: Partition) -> bool:

@@ -14,7 +14,7 @@ from functools import partial
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication.follower.fetcher_manager import fetcher_index
 from odradek.broker.replication.log_dirs import future_log
-from odradek.broker.replication.log_dirs.future_log import Progress, waits_for_room
+from odradek.broker.replication.log_dirs.future_log import CopyProgress, waits_for_room
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.throttle import ReplicationQuota
@@ -137,9 +137,9 @@ class LogDirMover:
         progress, size = future_log.copy_slice(partition, SLICE_BYTES)
         if size:
             self._quota.record(size)
-        if progress is Progress.GONE:
+        if progress is CopyProgress.GONE:
             return True
-        if progress is Progress.COPIED:
+        if progress is CopyProgress.COPIED:
             return False
         future = partition.future_log
         if future is not None:

@@ -16,7 +16,7 @@ from odradek.broker.cluster.metadata_cache import MetadataCache, PartitionMetada
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.repair.comparison import is_copy
 from odradek.broker.replication.repair.peers import NO_ANSWER, FormerReplica, Peers
-from odradek.broker.replication.repair.repairs import Rounds
+from odradek.broker.replication.repair.repairs import RepairSchedule
 from odradek.broker.replication.replica.history import store_history
 from odradek.controller.elections.eligibility import is_restore_between
 from odradek.log.directory.log_dir import Lane
@@ -57,7 +57,7 @@ class Leftovers:
         self._peers = peers
         self._scheduler = scheduler
         self._news = News(logs.env.clock)
-        self._rounds = Rounds("leftover-replicas", self._attend, logs.env.clock, workers)
+        self._rounds = RepairSchedule("leftover-replicas", self._attend, logs.env.clock, workers)
         self._delete: Delete = lambda tp, leader_epoch: None
 
     def look_at(self, described: Iterable[TopicPartition], delete: Delete) -> None:

@@ -23,7 +23,7 @@ from odradek.log.management.manager import LogManager
 from odradek.log.management.set_aside import drop_returned
 from odradek.log.management.splice import Batch, record_loss
 from odradek.log.partition.damage import change_gaps, damage_of, stored_from
-from odradek.log.partition.missing import GAPS, Cause, overlaps
+from odradek.log.partition.missing import GAPS, LossCause, overlaps
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.start import events
 from odradek.log.partition.start.machine import Effect
@@ -44,7 +44,7 @@ _SHUTDOWN_MS = 30_000
 _FAILURES = (NoCopyError, LogError, OSError, ApiError)
 
 
-class Rounds:
+class RepairSchedule:
     """Calls `attend` for each partition that is due, until that returns True. Its thread starts with the first."""
 
     def __init__(
@@ -104,8 +104,8 @@ class Repairs:
         self._asked: deque[tuple[GiveUp, Callable[[GivenUp], None]]] = deque()
         """Each holds up a connection, which bounds them. Lock-free: only the thread of the repairs takes any."""
         self._checks: dict[TopicPartition, Checks] = {}  # only for the thread of the repairs
-        self._resignations = Rounds("damaged-leaders", self._resign, clock, workers)
-        self._repairs = Rounds("replica-repair", self._repair, clock, workers)
+        self._resignations = RepairSchedule("damaged-leaders", self._resign, clock, workers)
+        self._repairs = RepairSchedule("replica-repair", self._repair, clock, workers)
 
     def look_at(self, partitions: Iterable[TopicPartition]) -> None:
         """Their damage or their roles have changed. Does not block."""
@@ -226,7 +226,7 @@ def _compare_gaps(logs: LogManager, log: PartitionLog, copies: Copies) -> None:
         elif offsets and (copies.unreached or None in answers[: len(copies.replicas)]):
             undecided.append(gap)
     if held:
-        for gap in held if log.missing.of(Cause.SHRUNK) else _lost(logs, log, copies, held):
+        for gap in held if log.missing.of(LossCause.SHRUNK) else _lost(logs, log, copies, held):
             record_loss(log, gap.start)
     change_gaps(log, lambda known: (each for each in known if each.cause not in GAPS or each.offsets in undecided))
 

@@ -23,7 +23,7 @@ from odradek.broker.replication.replica.events import Event, Finding
 from odradek.broker.replication.replica.state import (
     Dispute,
     Drain,
-    Membership,
+    IsrMembership,
     OnlyCopy,
     ReplicaState,
     Role,
@@ -143,11 +143,11 @@ def _hear_of(state: ReplicaState, leader_epoch: int) -> ReplicaState:
 
 
 def _with_membership(state: ReplicaState, *, is_in_isr: bool, is_leader: bool) -> ReplicaState:
-    if is_in_isr and state.membership is Membership.OUT:
+    if is_in_isr and state.membership is IsrMembership.OUT:
         # One that was elected from outside the ISR has caught up with nobody. Only the store ends a leader's wait.
         wait = _needed_wait(state) if is_leader else StoreWait.NONE
         state = state._replace(doubt=Doubt.NONE, store_wait=state.store_wait if state.role is Role.LEADER else wait)
-    return state._replace(membership=Membership.IN if is_in_isr else Membership.OUT)
+    return state._replace(membership=IsrMembership.IN if is_in_isr else IsrMembership.OUT)
 
 
 def _lead_on(state: ReplicaState, leads: events.Leads) -> ReplicaState:
@@ -186,7 +186,7 @@ def _step_down(state: ReplicaState, gone: events.LeaderGone) -> ReplicaState:
 
 
 def _clear(state: ReplicaState, _: events.Cleared) -> ReplicaState:
-    return state._replace(leader_id=None, drain=Drain.NONE, membership=Membership.UNKNOWN, dispute=None)
+    return state._replace(leader_id=None, drain=Drain.NONE, membership=IsrMembership.UNKNOWN, dispute=None)
 
 
 def _plan(drain: Drain, state: ReplicaState, planned: events.DrainBegun | events.Chosen) -> ReplicaState:

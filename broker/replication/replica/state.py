@@ -25,7 +25,7 @@ class Role(Enum):
     LEADER = auto()
 
 
-class Membership(Enum):
+class IsrMembership(Enum):
     """In the ISR, as the controller last told."""
 
     UNKNOWN = auto()
@@ -91,7 +91,7 @@ class ReplicaState(NamedTuple):
     # What the controller has said.
     told_epoch: int = -1
     """The leader epoch of the last LeaderAndIsr request. It is ahead of `leader_epoch` until the role is taken."""
-    membership: Membership = Membership.UNKNOWN
+    membership: IsrMembership = IsrMembership.UNKNOWN
     guidance: Guidance = UNGUARDED
     has_eligible: bool = False
     """Of a leader: replicas outside the ISR count as complete, so the high watermark must not move."""
@@ -115,7 +115,7 @@ class ReplicaState(NamedTuple):
 
     @property
     def is_in_isr(self) -> bool:
-        return self.membership is Membership.IN
+        return self.membership is IsrMembership.IN
 
 
 def awaits_store(state: ReplicaState) -> bool:

@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.replication.results import DEBUGGING_REPLICA_ID, FUTURE_REPLICA_ID, ClientMetadata
 from odradek.broker.requests.failures import fail_request
-from odradek.broker.requests.fetch.asked import FIRST_VERSION_WITH_TOPIC_IDS, Asked, Parsed
 from odradek.broker.requests.fetch.connections import ConnectionReader
+from odradek.broker.requests.fetch.parsing import FIRST_VERSION_WITH_TOPIC_IDS, FetchSpec, Parsed
 from odradek.broker.requests.fetch.readers import NO_TOPICS, ClientReader
 from odradek.broker.requests.fetch.responses import NO_SESSION, plain_call
-from odradek.broker.requests.fetch.sessions import Session, SessionReader
+from odradek.broker.requests.fetch.sessions import FetchSession, SessionReader
 from odradek.broker.requests.fetch_session_cache import FINAL_EPOCH, INITIAL_EPOCH
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
@@ -35,7 +35,7 @@ _WITHOUT_SESSION: Final = INITIAL_EPOCH, FINAL_EPOCH
 _MAX_COMPARED: Final = 128
 """Comparing sessions of more partitions costs more than a fetch for each."""
 
-Accepted = Sequence[tuple[Request, Parsed, Session | None]]
+Accepted = Sequence[tuple[Request, Parsed, FetchSession | None]]
 """Each request with the session that it names, if the cache has that."""
 
 
@@ -90,7 +90,7 @@ def serve(broker: BrokerContext, requests: Accepted) -> None:
             _start(reader, share_ns)
 
 
-def _reader_of(broker: BrokerContext, request: Request, asked: Asked, names: Mapping[bytes, str]) -> ClientReader:
+def _reader_of(broker: BrokerContext, request: Request, asked: FetchSpec, names: Mapping[bytes, str]) -> ClientReader:
     """The connection closes what it keeps. Lock-free: it starts one request at a time."""
     kept = request.connection.repeated
     reader: ConnectionReader | None = kept.get(_FETCH)
@@ -107,7 +107,7 @@ def _reader_of(broker: BrokerContext, request: Request, asked: Asked, names: Map
 
 
 def _session_of(
-    broker: BrokerContext, asked: Asked, session: Session | None, epoch: int, names: Mapping[bytes, str]
+    broker: BrokerContext, asked: FetchSpec, session: FetchSession | None, epoch: int, names: Mapping[bytes, str]
 ) -> Any:
     """The session's reader, which has followed the request's changes; an `ErrorCode`; or None if the session ends."""
     sessions, uses_topic_ids = broker.fetch_bounds.sessions, asked.version >= FIRST_VERSION_WITH_TOPIC_IDS
@@ -152,7 +152,7 @@ def _start_apart(broker: BrokerContext, reader: ClientReader, share_ns: int | No
 
 
 def _denied(
-    broker: BrokerContext, request: Request, asked: Asked, session: SessionReader | None, names: Mapping[bytes, str]
+    broker: BrokerContext, request: Request, asked: FetchSpec, session: SessionReader | None, names: Mapping[bytes, str]
 ) -> frozenset[str]:
     """The topics that a client may not read. One that only claims to be a follower may read none."""
     if session is None:
@@ -174,7 +174,7 @@ def _may_act_as_broker(broker: BrokerContext, request: Request, *, explicit: boo
     return broker.authorizer.authorize(request.connection, *action, explicit=explicit)
 
 
-def _is_repair(broker: BrokerContext, request: Request, asked: Asked) -> bool:
+def _is_repair(broker: BrokerContext, request: Request, asked: FetchSpec) -> bool:
     """Another replica reads as the debugging replica or as a future one, which a follower serves too."""
     is_replica = asked.replica_id in (DEBUGGING_REPLICA_ID, FUTURE_REPLICA_ID)
     return is_replica and _may_act_as_broker(broker, request, explicit=False)
@@ -185,7 +185,7 @@ def _now_ns(requests: Accepted) -> int:
     return first.responder.now_ns()
 
 
-def _client_of(request: Request, asked: Asked) -> ClientMetadata:
+def _client_of(request: Request, asked: FetchSpec) -> ClientMetadata:
     connection, client_id = request.connection, request.header.client_id or ""
     return ClientMetadata(
         asked.rack_id, client_id, connection.client_host, connection.principal, connection.listener_name

@@ -11,10 +11,10 @@ from itertools import count, groupby
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
-from odradek.broker.requests.fetch.asked import FIRST_VERSION_WITH_TOPIC_IDS, Asked
+from odradek.broker.requests.fetch.cached_partitions import CachedPartition, Topic
+from odradek.broker.requests.fetch.parsing import FIRST_VERSION_WITH_TOPIC_IDS, FetchSpec
 from odradek.broker.requests.fetch.readers import ClientReader
 from odradek.broker.requests.fetch.responses import Layout, Member, encode_empty
-from odradek.broker.requests.fetch.wanted import Topic, Wanted
 from odradek.network.protocol.codec.rows import Row
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ class ConnectionReader(ClientReader):
     def __init__(self, broker: BrokerContext) -> None:
         super().__init__(broker)
         self._counted = 0
-        self._places: dict[Wanted, int] = {}
+        self._places: dict[CachedPartition, int] = {}
         """In the order of the request."""
         self._runs: list[tuple[Topic, int]] = []
         """Each topic, and how many of the places in a row belong to it."""
@@ -46,7 +46,7 @@ class ConnectionReader(ClientReader):
         self.close()
         return False
 
-    def apply(self, asked: Asked, names: Mapping[bytes, str]) -> None:
+    def apply(self, asked: FetchSpec, names: Mapping[bytes, str]) -> None:
         """As in Kafka, a partition that is named twice keeps its first place and its last row."""
         by_id, order = asked.version >= FIRST_VERSION_WITH_TOPIC_IDS, []
         runs: list[tuple[Topic, int]] = []
@@ -80,14 +80,14 @@ class ConnectionReader(ClientReader):
             if not self.broker.fetch_bounds.resize(self, self.size):
                 self.close()
 
-    def _put_row(self, topic: Topic, row: Row) -> Wanted:
+    def _put_row(self, topic: Topic, row: Row) -> CachedPartition:
         index, *_ = row
         if (known := topic.wanted.get(index)) is not None:
             topic.by_row.pop(known.row, None)
         wanted = topic.by_row[row] = self.put(topic, row)
         return wanted
 
-    def in_order(self, subscriptions: list[Wanted]) -> list[Wanted]:
+    def in_order(self, subscriptions: list[CachedPartition]) -> list[CachedPartition]:
         places = self._places
         return sorted(subscriptions, key=lambda each: places.get(each, 0))
 

@@ -16,11 +16,11 @@ from odradek.broker.replication.results import (
     LogReadResult,
 )
 from odradek.broker.requests.failures import fail_request
-from odradek.broker.requests.fetch.asked import Asked, settings_of
+from odradek.broker.requests.fetch.cached_partitions import CachedPartition, Topic
 from odradek.broker.requests.fetch.old_consumers import FIRST_VERSION_WITH_ZSTD, OldResponses
+from odradek.broker.requests.fetch.parsing import FetchSpec, settings_of
 from odradek.broker.requests.fetch.responses import FIRST_VERSION_OF_MAGIC_2, Member, Responses
 from odradek.broker.requests.fetch.subscriptions import Reader
-from odradek.broker.requests.fetch.wanted import Topic, Wanted
 from odradek.log.files.file_range import MemoryRange
 from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.topic_partition import TopicPartition
@@ -45,7 +45,7 @@ _LOG_END, _HIGH_WATERMARK, _TXN_COMMITTED = FetchIsolation
 _new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
 
 
-def params_of(asked: Asked, limit: int, client: ClientMetadata) -> FetchParams:
+def params_of(asked: FetchSpec, limit: int, client: ClientMetadata) -> FetchParams:
     """`limit` bounds the bytes of a consumer's response. Only a replica selector looks at `client`."""
     version, max_bytes, min_bytes = asked.version, asked.max_bytes, asked.min_bytes
     is_follower = asked.replica_id >= 0
@@ -64,7 +64,7 @@ def params_of(asked: Asked, limit: int, client: ClientMetadata) -> FetchParams:
     )  # fmt: skip
 
 
-class ClientReader(Reader[Wanted]):
+class ClientReader(Reader[CachedPartition]):
     """Between `is_busy` becoming true and `end`, it belongs to one fetch."""
 
     responses: Responses
@@ -74,7 +74,7 @@ class ClientReader(Reader[Wanted]):
         self.broker = broker
         self.topics: dict[Any, Topic] = {}
         self.size = 0
-        self.refused: dict[Wanted, LogReadResult] = {}
+        self.refused: dict[CachedPartition, LogReadResult] = {}
         self.members: list[Member] = []
         """The requests that get the response."""
         self.is_busy, self.is_closed = True, False
@@ -88,12 +88,12 @@ class ClientReader(Reader[Wanted]):
     def width(self) -> int:
         return self.size
 
-    def all_wanted(self) -> Iterator[Wanted]:
+    def all_wanted(self) -> Iterator[CachedPartition]:
         return (each for topic in list(self.topics.values()) for each in list(topic.wanted.values()))
 
     def admit(
         self,
-        asked: Asked,
+        asked: FetchSpec,
         limit: int,
         client: ClientMetadata | None,
         is_broker: bool,
@@ -111,7 +111,7 @@ class ClientReader(Reader[Wanted]):
             self._judged = judged
             self._judge(snapshot, denied)
 
-    def _configure(self, asked: Asked, limit: int, client: ClientMetadata | None, is_broker: bool) -> None:
+    def _configure(self, asked: FetchSpec, limit: int, client: ClientMetadata | None, is_broker: bool) -> None:
         """Another identity may see other things, so all is read again."""
         params = self.params = params_of(asked, limit, client or ANY_CLIENT)
         is_old = params.version < FIRST_VERSION_WITH_ZSTD and params.replica_id < 0
@@ -131,14 +131,14 @@ class ClientReader(Reader[Wanted]):
                 each.stop()
                 each.topic.standing = None
 
-    def put(self, topic: Topic, row: Row) -> Wanted:
+    def put(self, topic: Topic, row: Row) -> CachedPartition:
         """The request asks this of a partition."""
         number, epoch, offset, last_epoch, start, most, _, _ = row
         data = _new(FetchPartitionData, (topic.id, offset, start, most, epoch, last_epoch))
         if (wanted := topic.wanted.get(number)) is None:
             self.size += 1
             self.last_rank += 1
-            wanted = topic.wanted[number] = Wanted(self, self.last_rank, topic, number)
+            wanted = topic.wanted[number] = CachedPartition(self, self.last_rank, topic, number)
             self._judged = topic.standing = None
         elif wanted.entry is not None:
             wanted.entry = wanted.entry[0], data
@@ -146,7 +146,7 @@ class ClientReader(Reader[Wanted]):
         wanted.row, wanted.data = row, data
         return wanted
 
-    def drop(self, wanted: Wanted) -> None:
+    def drop(self, wanted: CachedPartition) -> None:
         wanted.stop()
         del wanted.topic.wanted[wanted.key.partition]
         wanted.topic.by_row.pop(wanted.row, None)

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 from odradek.broker.replication.results import FetchParams, LogReadResult
 from odradek.broker.requests.checks.leader_hints import current_leader, endpoints
 from odradek.broker.requests.failures import fail_request
+from odradek.broker.requests.fetch.cached_partitions import CachedPartition, Topic
 from odradek.broker.requests.fetch.reads import BeyondTheEnd
-from odradek.broker.requests.fetch.wanted import Topic, Wanted
 from odradek.broker.requests.fetch_session_cache import INVALID_SESSION_ID
 from odradek.broker.requests.gates.isolation import wait_to_read
 from odradek.broker.requests.registry import Call
@@ -31,12 +31,12 @@ _NONE: Final = ErrorCode.NONE
 _ABORTED: Final = attrgetter("producer_id", "first_offset")
 _LEADER_HINT_ERRORS: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
-Outcome = tuple[Wanted, LogReadResult]
+Outcome = tuple[CachedPartition, LogReadResult]
 Settled = tuple[ErrorCode, int, Sequence[Outcome]]
 """The top-level error, the session id, and what to send."""
 
 
-class Session(Protocol):
+class ResponseSession(Protocol):
     """Either `settle` or `give_up` is called for each response."""
 
     def count_named(self, outcomes: Sequence[Any], width: int) -> int:
@@ -61,7 +61,7 @@ class _NoSession:
 
 NO_SESSION: Final = _NoSession()
 
-Member = tuple[Request, Call[Any] | None, Session]
+Member = tuple[Request, Call[Any] | None, ResponseSession]
 """One of the requests that share a fetch. It has no call unless a quota may apply."""
 
 
@@ -71,7 +71,7 @@ class Layout(NamedTuple):
     runs: list[tuple[Topic, int]]
     """Each topic, and how many of the `encoded` belong to it."""
     encoded: list[Any]
-    places: Mapping[Wanted, int]
+    places: Mapping[CachedPartition, int]
     """Which of them each outcome replaces."""
 
 
@@ -133,7 +133,7 @@ class Responses:
         start = _START if self.version < FetchResponse.FLEXIBLE_VERSION else _FLEXIBLE_START
         return start.pack(len(frame) - 4, correlation_id, session_id) + frame[start.size :]
 
-    def _is_withheld(self, call: Call[Any], session: Session, outcomes: list[Outcome], width: int) -> bool:
+    def _is_withheld(self, call: Call[Any], session: ResponseSession, outcomes: list[Outcome], width: int) -> bool:
         """Whether a consumer got an empty response because of its quota. Its session is not settled then, and so loses
         no change. What brokers fetch has other quotas, and a client that only claims to be one is a consumer."""
         if self.exempt:
@@ -179,7 +179,7 @@ class Responses:
                 at += count
         return topics, errors
 
-    def _refusal(self, request: Request, wanted: Wanted, error: ErrorCode) -> tuple[ErrorCode, Row | None]:
+    def _refusal(self, request: Request, wanted: CachedPartition, error: ErrorCode) -> tuple[ErrorCode, Row | None]:
         """The error as this version knows it, and the partition's leader if the client should go there (KIP-951)."""
         if error is ErrorCode.KAFKA_STORAGE_ERROR and self.version <= 5:
             return ErrorCode.NOT_LEADER_OR_FOLLOWER, None
@@ -221,7 +221,7 @@ class Responses:
             requests[0].responder.send(requests, frames, codes)
 
 
-def encode_empty(version: int, wanted: Wanted, result: LogReadResult) -> bytes:
+def encode_empty(version: int, wanted: CachedPartition, result: LogReadResult) -> bytes:
     """A partition's part of a response, while its reader is at the end."""
     offsets = result.high_watermark, result.last_stable_offset, result.log_start_offset
     return element_encoder(FetchResponse, PartitionData, version)(

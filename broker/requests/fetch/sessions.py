@@ -10,10 +10,10 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.replication.results import LogReadResult
-from odradek.broker.requests.fetch.asked import Asked
+from odradek.broker.requests.fetch.cached_partitions import CachedPartition, Topic
+from odradek.broker.requests.fetch.parsing import FetchSpec
 from odradek.broker.requests.fetch.readers import ClientReader
 from odradek.broker.requests.fetch.responses import Member, Settled
-from odradek.broker.requests.fetch.wanted import Topic, Wanted
 from odradek.broker.requests.fetch_session_cache import INVALID_SESSION_ID, SessionCache, next_epoch
 from odradek.network.protocol.errors import ErrorCode
 
@@ -29,7 +29,7 @@ _INDEX, _EPOCH = 0, 1
 """The places of the partition and the current leader epoch in a row of `FetchPartition`."""
 
 
-class Session:
+class FetchSession:
     """`lock` guards the epoch, and which reader serves it."""
 
     __slots__ = ("cached_size", "created_ms", "epoch", "id", "last_used_ms", "lock", "privileged", "reader")
@@ -86,7 +86,7 @@ class SessionReader(ClientReader):
         self.close()
         return copy
 
-    def apply(self, asked: Asked, names: Mapping[bytes, str]) -> None:
+    def apply(self, asked: FetchSpec, names: Mapping[bytes, str]) -> None:
         """Follow a request. `names` may now have a topic whose id was unknown."""
         by_id, is_follower = self.uses_topic_ids, asked.replica_id >= 0
         for name, topic_id, rows in asked.topics:
@@ -133,16 +133,16 @@ class SessionReader(ClientReader):
             outcomes[:0] = sorted(self.refused.items(), key=_rank)
         self.responses.respond(members, outcomes, self.size)
 
-    def count_named(self, outcomes: Sequence[tuple[Wanted, LogReadResult]], width: int) -> int:
+    def count_named(self, outcomes: Sequence[tuple[CachedPartition, LogReadResult]], width: int) -> int:
         if not self.session_id:
             return width
         return sum(not _is_known(each if each.reader is self else self._own(each), result) for each, result in outcomes)
 
-    def _own(self, wanted: Wanted) -> Wanted:
+    def _own(self, wanted: CachedPartition) -> CachedPartition:
         """This session's subscription to the same partition."""
         return self.topics[wanted.key[self.uses_topic_ids]].wanted[wanted.key[2]]
 
-    def settle(self, outcomes: Sequence[tuple[Wanted, LogReadResult]]) -> Settled:
+    def settle(self, outcomes: Sequence[tuple[CachedPartition, LogReadResult]]) -> Settled:
         """From now on the fetcher is taken to know these results. Returns those that it has to hear of.
 
         They may be those of another session, whose fetch this one has shared. Its own subscriptions are then marked.
@@ -164,8 +164,8 @@ class SessionReader(ClientReader):
         if self.found:
             self.found = {}
         if is_full:
-            sessions: SessionCache[Session] = self.broker.fetch_bounds.sessions
-            if not self.size or not sessions.add(self.is_broker, self.size, partial(Session, self)):
+            sessions: SessionCache[FetchSession] = self.broker.fetch_bounds.sessions
+            if not self.size or not sessions.add(self.is_broker, self.size, partial(FetchSession, self)):
                 self.close()
         self.end()
         if self._is_overtaken:
@@ -180,7 +180,7 @@ class SessionReader(ClientReader):
         return self.session_id
 
 
-def _is_known(wanted: Wanted, result: LogReadResult) -> bool:
+def _is_known(wanted: CachedPartition, result: LogReadResult) -> bool:
     """Whether an incremental response leaves this result out."""
     return (
         wanted.high_watermark == result.high_watermark
@@ -189,5 +189,5 @@ def _is_known(wanted: Wanted, result: LogReadResult) -> bool:
     )
 
 
-def _rank(outcome: tuple[Wanted, LogReadResult]) -> int:
+def _rank(outcome: tuple[CachedPartition, LogReadResult]) -> int:
     return outcome[0].rank

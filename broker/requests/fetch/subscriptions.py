@@ -28,7 +28,7 @@ from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer.kept import KeptOperation
+from odradek.timer.reusable import ReusableOperation
 
 if TYPE_CHECKING:
     from odradek.broker.replication.leader.replica_selector import ReplicaSelector
@@ -69,7 +69,7 @@ class Subscription:
     def mark(self) -> None:
         reader = self.reader
         reader.marked[self] = None
-        reader.stirs += 1
+        reader.mark_count += 1
         if not reader.is_completed and (entry := self.entry) is not None:
             reader.purgatory.make_due(reader, entry[0])
 
@@ -96,7 +96,7 @@ class Subscription:
 S = TypeVar("S", bound=Subscription)
 
 
-class Reader(KeptOperation, Generic[S]):
+class Reader(ReusableOperation, Generic[S]):
     """Subclasses keep the subscriptions, and respond."""
 
     params: FetchParams
@@ -105,7 +105,7 @@ class Reader(KeptOperation, Generic[S]):
         super().__init__()
         self.manager = manager
         self.marked: dict[S, None] = {}
-        self.stirs = 0
+        self.mark_count = 0
         """It grows with each mark that may end a wait."""
         self.found: dict[S, LogReadResult] = {}
         """The results that no response has reported yet."""
@@ -155,7 +155,7 @@ class Reader(KeptOperation, Generic[S]):
         """Only the first read of a fetch counts as a follower's progress."""
         manager, params, marked = self.manager, self.params, self.marked
         try:
-            stirs, chosen = self.stirs, list(marked)
+            mark_count, chosen = self.mark_count, list(marked)
             if len(chosen) > 1:
                 chosen = self.in_order(chosen)
             is_progress = is_first and params.replica_id >= 0
@@ -175,9 +175,9 @@ class Reader(KeptOperation, Generic[S]):
                 manager.metrics.all_read(self.widths, self._requests)
             results = read_entries(manager, manager.selector, params, entries, is_first, 0, True) if entries else []
             if isinstance(results, PausedFetch):
-                results.resume(partial(self._go_on, read, is_first, stirs))
+                results.resume(partial(self._go_on, read, is_first, mark_count))
             else:
-                self._go_on(read, is_first, stirs, results)
+                self._go_on(read, is_first, mark_count, results)
         except Exception as error:
             self.marked.update(dict.fromkeys(chosen))
             self.fail(error)
@@ -188,7 +188,7 @@ class Reader(KeptOperation, Generic[S]):
             changes.watch(subscription, to_end)
             subscription.changes, subscription.watchers = changes, changes.of_end if to_end else changes.of_committed
 
-    def _go_on(self, read: list[S], is_first: bool, stirs: int, results: Results) -> None:
+    def _go_on(self, read: list[S], is_first: bool, mark_count: int, results: Results) -> None:
         params, found = self.params, self.found
         size, is_urgent, is_at_rest, is_remote = 0, self.widths is None, True, False
         for each, (tp, result) in zip(read, results):  # noqa: B905  (slow with the keyword)
@@ -219,7 +219,7 @@ class Reader(KeptOperation, Generic[S]):
         else:
             for _, result in results if size else ():
                 result.release()
-            self._wait(wait_ms, stirs if is_at_rest else -1)
+            self._wait(wait_ms, mark_count if is_at_rest else -1)
 
     def _let_rest(self, subscription: S, tp: TopicPartition, partition: Partition, is_progress: bool) -> None:
         """A follower has everything. Its fetches leave the partition out once it is noted as a member of the ISR."""
@@ -251,14 +251,14 @@ class Reader(KeptOperation, Generic[S]):
 
     # -- waiting -----------------------------------------------------------------------------------------------------
 
-    def _wait(self, wait_ms: int, stirs: int) -> None:
-        """Once it waits, another thread may complete it. It is looked at again unless it still has these `stirs`."""
+    def _wait(self, wait_ms: int, mark_count: int) -> None:
+        """Begin the wait, and look again if a mark has come since `mark_count`. Another thread may complete it."""
         replica_id, awaited = self.params.replica_id, self.manager.awaited
         ends_when_awaited = self._ends_when_awaited = replica_id >= 0 and not awaited.is_awaited(replica_id)
         if replica_id >= 0 and not ends_when_awaited:
             wait_ms = min(wait_ms, awaited.short_wait_ms(replica_id))
         self.wait(self.manager.delayed.fetch, wait_ms)
-        if self.stirs != stirs or (ends_when_awaited and awaited.is_awaited(replica_id)):
+        if self.mark_count != mark_count or (ends_when_awaited and awaited.is_awaited(replica_id)):
             self.try_complete()
 
     def is_ready(self) -> bool:

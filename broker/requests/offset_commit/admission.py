@@ -11,9 +11,9 @@ from odradek.broker.cluster.metadata_cache import MetadataSnapshot
 from odradek.broker.coordinators.groups.group_offsets import Committer, OffsetAndMetadata
 from odradek.broker.coordinators.groups.offsets.commits import Offsets, Results
 from odradek.broker.internal_topic_names import partition_for
+from odradek.broker.requests.caches.decisions import Decision, Decisions
 from odradek.broker.requests.checks.groups import commit_errors, require_static_members
 from odradek.broker.requests.contract import Budget
-from odradek.broker.requests.kept.decisions import Decision, Decisions
 from odradek.broker.requests.registry import Call
 from odradek.log.config import MAX_INT64
 from odradek.log.topic_partition import TopicPartition

@@ -13,11 +13,11 @@ from odradek.broker.coordinators.groups.offsets.commits import Results
 from odradek.broker.coordinators.groups.offsets.zookeeper import commit_to_zookeeper
 from odradek.broker.coordinators.groups.presence import Sign
 from odradek.broker.coordinators.groups.records.commit_series import SeriesOffsets
+from odradek.broker.requests.caches.decisions import Decisions
 from odradek.broker.requests.checks.groups import require_group
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import LOOP
 from odradek.broker.requests.failures import fail_request
-from odradek.broker.requests.kept.decisions import Decisions
 from odradek.broker.requests.offset_commit.admission import Commit, check, row_of
 from odradek.broker.requests.offset_commit.responses import respond
 from odradek.broker.requests.registry import Call

@@ -9,9 +9,9 @@ from typing import Any, Final
 
 from odradek.broker.replication.leader_appender import refusal_of
 from odradek.broker.replication.results import AppendResult, Write
+from odradek.broker.requests.caches.routes import Route, Routes
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import Budget
-from odradek.broker.requests.kept.routes import Route, Routes
 from odradek.broker.requests.produce.overtaking import OVERTAKING, overtakes
 from odradek.broker.requests.produce.scans import Scans
 from odradek.broker.requests.produce.verdicts import Verification

@@ -22,10 +22,10 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.broker.replication.leader_appender import Guard
 from odradek.broker.replication.partition import Partition
+from odradek.broker.requests.caches.routes import Route, Routes
 from odradek.broker.requests.contract import Awaited
 from odradek.broker.requests.gates.isolation import wait_to_write
 from odradek.broker.requests.holds.topics import is_known, news_wait
-from odradek.broker.requests.kept.routes import Route, Routes
 from odradek.broker.requests.produce.admission import Produce
 from odradek.broker.requests.produce.overtaking import idempotent_batch
 from odradek.broker.security.authorization import Operation, ResourceType

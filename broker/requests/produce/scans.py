@@ -9,7 +9,7 @@ from odradek.log.records.core import Reader
 from odradek.log.records.scan.produced import scan_opened
 
 if TYPE_CHECKING:
-    from odradek.broker.requests.kept.routes import Route, Routes
+    from odradek.broker.requests.caches.routes import Route, Routes
     from odradek.log.records.budget import Budget
 
 _ROOM_BYTES = 4096

@@ -75,10 +75,10 @@ class ConnectionTable:
         self._connections: OrderedDict[ServerConnection, None] = OrderedDict()  # least recently used first
         self.mark_used = self._connections.move_to_end
         """`touch` for a caller that sets `last_active_ns` itself."""
-        self._handshakes = _Deadlines(loop, self._now, HANDSHAKE_MS, self._close_handshake)
-        self._logins = _Deadlines(loop, self._now, max_login_ms, self._close_login)
+        self._handshakes = _LoginDeadlines(loop, self._now, HANDSHAKE_MS, self._close_handshake)
+        self._logins = _LoginDeadlines(loop, self._now, max_login_ms, self._close_login)
         self._budget = budget or ConnectionBudget(clock)
-        self._provisional = _Deadlines(loop, self._now, PROVISIONAL_MS, self._end_provisional)
+        self._provisional = _LoginDeadlines(loop, self._now, PROVISIONAL_MS, self._end_provisional)
 
     def __len__(self) -> int:
         return len(self._connections)
@@ -275,7 +275,7 @@ class ConnectionTable:
             self.watch_idle()
 
 
-class _Deadlines:
+class _LoginDeadlines:
     """Closes the connections that are late with a handshake or a login, to a second.
 
     Only the processor's thread uses it, and it holds no more than that processor's connections.

@@ -7,8 +7,8 @@ from typing import Any
 
 from odradek.broker.coordinators.groups.records.commit_series import CommitSeries
 from odradek.broker.coordinators.groups.records.offset_batches import offsets_batch
-from odradek.broker.requests.kept.decisions import Decisions
-from odradek.broker.requests.kept.routes import Routes
+from odradek.broker.requests.caches.decisions import Decisions
+from odradek.broker.requests.caches.routes import Routes
 from odradek.broker.requests.offset_commit.storing import Commits
 from odradek.log.partition import leader_appends
 from odradek.network.protocol.uuids import ZERO_UUID

@@ -9,7 +9,7 @@ from odradek.broker.replication import become_leader_or_follower
 from odradek.broker.replication import partition as partitions
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.replication.follower.truncation import alignment
-from odradek.broker.replication.follower.truncation.target import Truncation
+from odradek.broker.replication.follower.truncation.target import OffsetTruncationState
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent
 from odradek.broker.replication.isr.state import CommittedIsr, IsrPhase, PendingExpandIsr, PendingShrinkIsr
 from odradek.broker.replication.leader import isr_changes as leader_isr_changes
@@ -263,7 +263,9 @@ def a_follower_takes_its_log_end_for_the_high_watermark(patch):
 
 @mutation(Invariant.REPLICAS_RECOVER, failovers.a_former_leader_returns_with_an_uncommitted_tail)
 def a_follower_keeps_what_its_leader_does_not_have(patch):
-    patch.setattr(alignment, "truncation_target", lambda log, offset, leader: Truncation(log.log_end_offset, True))
+    patch.setattr(
+        alignment, "truncation_target", lambda log, offset, leader: OffsetTruncationState(log.log_end_offset, True)
+    )
 
 
 @mutation(Invariant.REPLICAS_RECOVER, failovers.a_former_leader_returns_with_an_uncommitted_tail)

@@ -23,8 +23,8 @@ from odradek.broker.coordinators.internal_topic import InternalTopic
 from odradek.broker.coordinators.transactions import state_manager
 from odradek.broker.coordinators.transactions.coordinator import TransactionCoordinator
 from odradek.broker.replication.partition import Partition
+from odradek.broker.requests.caches.decisions import Decision
 from odradek.broker.requests.fetch.subscriptions import Subscription
-from odradek.broker.requests.kept.decisions import Decision
 from odradek.log.cleaner import swap
 from odradek.log.cleaner.offset_map import OffsetMap
 from odradek.log.cleaner.survivors import RetentionRules

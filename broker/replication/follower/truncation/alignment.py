@@ -13,10 +13,10 @@ from functools import partial
 from typing import TypeVar
 
 from odradek.broker.config.keys.versions import MetadataVersion
-from odradek.broker.replication.follower.fetch_states import PartitionFetchState, ReplicaState, Wanted
+from odradek.broker.replication.follower.fetch_states import FetchPhase, NextFetch, PartitionFetchState
 from odradek.broker.replication.follower.followed import Followed, SupersededError
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
-from odradek.broker.replication.follower.truncation.copies import Copies
+from odradek.broker.replication.follower.truncation.copies import CopyComparisons
 from odradek.broker.replication.follower.truncation.decision import Truncation, prepare_cuts
 from odradek.broker.replication.follower.truncation.histories import Histories, ReadBatch, set_history
 from odradek.broker.replication.follower.truncation.starts import FollowerCuts, epoch_to_compare
@@ -35,7 +35,7 @@ logger = logging.getLogger("broker.replication.follower.fetcher")
 T = TypeVar("T")
 
 LATEST, EARLIEST = -1, -2
-_COMPARING = ReplicaState.COMPARING
+_COMPARING = FetchPhase.COMPARING
 
 
 Diverged = tuple[TopicPartition, PartitionFetchState, EpochEndOffset, int]
@@ -51,7 +51,7 @@ class Alignment:
         leader: LeaderEndpoint,
         truncation: Truncation,
         read: ReadBatch,
-        copies: Copies,
+        copies: CopyComparisons,
         version: MetadataVersion,
     ) -> None:
         self._followed = followed
@@ -63,7 +63,7 @@ class Alignment:
         self._copies = copies
         self._version = version
 
-    def settle(self, wanted: Wanted, now: int) -> bool:
+    def settle(self, wanted: NextFetch, now: int) -> bool:
         """Truncates and compares the logs that are due. Returns whether another round should follow at once."""
         asked: dict[TopicPartition, tuple[int, int]] = {}
         compared: dict[TopicPartition, int] = {}
@@ -190,7 +190,7 @@ class Alignment:
             self._followed.delay(tp)
             return
         done = target.completed or self._version.truncates_on_fetch
-        log, phase = partition.log or log, ReplicaState.FETCHING if done else ReplicaState.TRUNCATING
+        log, phase = partition.log or log, FetchPhase.FETCHING if done else FetchPhase.TRUNCATING
         self._followed.restart_at(tp, state, log, min(target.offset, log.log_end_offset), state.lag, phase)
 
     def _cut(self, partition: Partition, log: PartitionLog, offset: int, leader_high_watermark: int) -> bool:

@@ -27,7 +27,7 @@ _LOG_BYTES: Final = 256 << 10
 """The round trips for a log count as this many bytes, however small it is."""
 
 
-class Copies:
+class CopyComparisons:
     """The comparisons of one fetcher. Only its thread uses them, and holds no lock meanwhile."""
 
     def __init__(self, read: ReadBatches | None) -> None:

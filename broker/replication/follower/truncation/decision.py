@@ -18,7 +18,7 @@ import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-from odradek.broker.replication.follower.followed import AskedLeader
+from odradek.broker.replication.follower.followed import LeaderQueries
 from odradek.broker.replication.follower.truncation.target import truncation_target
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.replica import events
@@ -52,7 +52,7 @@ def prepare_cuts(diverged: Iterable[tuple[Partition | None, int, EpochEndOffset]
 class Truncation:
     """Used under the fetcher's lock. Methods raise what `leader` and the log raise."""
 
-    leader: AskedLeader
+    leader: LeaderQueries
     report: Callable[[Partition], None]
     on_set_aside: Callable[[int], None]
     """Gets the number of offsets that were given up although no retention or DeleteRecords asked for it."""

@@ -19,14 +19,14 @@ class EpochHistory(Protocol):
         ...
 
 
-class Truncation(NamedTuple):
+class OffsetTruncationState(NamedTuple):
     """The offset to truncate to; unless `completed`, the leader has to be asked again about an older epoch."""
 
     offset: int
     completed: bool
 
 
-def truncation_target(log: EpochHistory, fetch_offset: int, leader: EpochEndOffset) -> Truncation:
+def truncation_target(log: EpochHistory, fetch_offset: int, leader: EpochEndOffset) -> OffsetTruncationState:
     """What to do with the leader's answer (its epoch, that epoch's end offset in its log).
 
     The leader knows nothing of our epoch: keep what is below the fetch offset. The leader answered for an older epoch
@@ -35,12 +35,12 @@ def truncation_target(log: EpochHistory, fetch_offset: int, leader: EpochEndOffs
     """
     end = log.log_end_offset
     if leader.end_offset < 0:
-        return Truncation(min(fetch_offset, end), True)
+        return OffsetTruncationState(min(fetch_offset, end), True)
     if leader.epoch < 0:
-        return Truncation(min(leader.end_offset, end), True)
+        return OffsetTruncationState(min(leader.end_offset, end), True)
     own_epoch, own_end = log.end_offset_for_epoch(leader.epoch)
     if own_end < 0:
-        return Truncation(min(leader.end_offset, end), True)
+        return OffsetTruncationState(min(leader.end_offset, end), True)
     if own_epoch != leader.epoch:
-        return Truncation(min(own_end, end), False)
-    return Truncation(min(own_end, leader.end_offset, end), True)
+        return OffsetTruncationState(min(own_end, end), False)
+    return OffsetTruncationState(min(own_end, leader.end_offset, end), True)

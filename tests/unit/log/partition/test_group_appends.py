@@ -159,7 +159,7 @@ def test_a_hundred_producers_share_one_write(tmp_path, writes):
     writes.clear()
     second = group(1)
     run = append_run(log, second, 0)
-    assert (run.size, run.aside) == (100 * len(second[0]), {})
+    assert (run.size, run.special_results) == (100 * len(second[0]), {})
     assert writes == [100 * len(second[0])]
     assert [run.offsets[sender] for sender in range(100)] == list(range(100, 200))
 
@@ -249,7 +249,7 @@ def test_a_failed_write_fails_its_batches_and_changes_no_producer(tmp_path, monk
 
     monkeypatch.setattr(file_records, "pwrite_fully", full)
     run = append_run(log, [batch(b"a"), batch(b"b", producer_id=7, producer_epoch=0, base_sequence=1)], 0)
-    assert [type(run.aside[sender]) for sender in run.batches] == [StorageError, StorageError]
+    assert [type(run.special_results[sender]) for sender in run.batches] == [StorageError, StorageError]
     assert (log.log_end_offset, log.producers.last_entry(7).last_sequence, len(harness.failures)) == (1, 0, 1)
 
 
@@ -297,5 +297,7 @@ def test_a_log_takes_no_offset_beyond_64_bits(tmp_path):
     (harness.partition_dir / f"{MAX_INT64 - 2:020}.log").touch()
     log = harness.open()
     run = append_run(log, [batch(b"a", b"b", b"c"), batch(b"a", b"b"), batch(b"c")], 0)
-    assert {sender: str(error) for sender, error in run.aside.items()} == dict.fromkeys((0, 2), "no offset is left")
+    assert {sender: str(error) for sender, error in run.special_results.items()} == dict.fromkeys(
+        (0, 2), "no offset is left"
+    )
     assert (contents(log), log.log_end_offset) == ([(MAX_INT64 - 2, b"a"), (MAX_INT64 - 1, b"b")], MAX_INT64)

@@ -9,10 +9,10 @@ import pytest
 
 from odradek.broker.replication.follower.fetch_states import (
     LOOK_AT_ALL_MS,
+    FetchPhase,
     FetchStates,
+    NextFetch,
     PartitionFetchState,
-    ReplicaState,
-    Wanted,
 )
 from odradek.broker.replication.follower.session import Answer, FetchSessionClient
 from odradek.broker.replication.results import FetchPartitionData
@@ -31,7 +31,7 @@ class Fetcher:
 
     def __init__(self) -> None:
         self.states = FetchStates()
-        self.wanted = Wanted(self.states, self.item, lambda: self.is_throttled)
+        self.wanted = NextFetch(self.states, self.item, lambda: self.is_throttled)
         self.log_starts = dict.fromkeys(PLACES, 0)
         self.now = 0
         self.is_throttled = False
@@ -55,7 +55,7 @@ class Fetcher:
             known = [each.topic_id for place, each in self.states.items() if place.topic == tp.topic]
             topic_id = known[0] if known else topic_id
             self.states[tp] = PartitionFetchState(
-                topic_id if with_ids else ZERO_UUID, 0, None, 1, 0, ReplicaState.FETCHING
+                topic_id if with_ids else ZERO_UUID, 0, None, 1, 0, FetchPhase.FETCHING
             )
         elif event == "remove" and state is not None:
             self.states.pop(tp)
@@ -64,8 +64,8 @@ class Fetcher:
         elif event == "delay" and state is not None:
             self.states.put_last(tp, state.with_(delay_until_ms=self.now + 20))
         elif event == "truncate" and state is not None:
-            is_fetching = state.state is ReplicaState.FETCHING
-            self.states[tp] = state.with_(state=ReplicaState.TRUNCATING if is_fetching else ReplicaState.FETCHING)
+            is_fetching = state.state is FetchPhase.FETCHING
+            self.states[tp] = state.with_(state=FetchPhase.TRUNCATING if is_fetching else FetchPhase.FETCHING)
         elif event == "throttle":
             self.is_throttled = not self.is_throttled
         elif event == "time":
@@ -80,7 +80,7 @@ def test_the_leader_s_session_is_what_is_wanted(seed: int, with_ids: bool) -> No
     for _ in range(600):
         for _ in range(chance.randrange(4)):
             fetcher.happens(chance, with_ids)
-        if any(state.state is not ReplicaState.FETCHING for state in fetcher.states.values()):
+        if any(state.state is not FetchPhase.FETCHING for state in fetcher.states.values()):
             assert not fetcher.wanted.is_settled
         fetcher.wanted.update(fetcher.now)
         assert fetcher.wanted.partitions == fetcher.everything()
@@ -111,7 +111,7 @@ def test_the_leader_s_session_is_what_is_wanted(seed: int, with_ids: bool) -> No
 
 def test_what_nobody_tells_of_is_seen_after_a_while() -> None:
     fetcher = Fetcher()
-    fetcher.states[PLACES[0]] = PartitionFetchState(ZERO_UUID, 0, 0, 1, 0, ReplicaState.FETCHING)
+    fetcher.states[PLACES[0]] = PartitionFetchState(ZERO_UUID, 0, 0, 1, 0, FetchPhase.FETCHING)
     fetcher.wanted.update(0)
     fetcher.wanted.take_changes()
     fetcher.log_starts[PLACES[0]] = 3
@@ -135,9 +135,9 @@ def test_a_round_costs_the_same_however_many_partitions_are_not_known_to_be_in_s
         return FetchPartitionData(state.topic_id, state.fetch_offset, 0, 1, 1)
 
     states = FetchStates()
-    wanted = Wanted(states, item, lambda: False)
+    wanted = NextFetch(states, item, lambda: False)
     for number in range(partitions):
-        states[TopicPartition("t", number)] = PartitionFetchState(ZERO_UUID, 0, lag, 1, 0, ReplicaState.FETCHING)
+        states[TopicPartition("t", number)] = PartitionFetchState(ZERO_UUID, 0, lag, 1, 0, FetchPhase.FETCHING)
     wanted.update(0)
     looked_at.clear()
     for tp in list(states):

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from odradek.broker.replication.follower.fetcher_manager import fetcher_index
-from odradek.broker.replication.follower.truncation.target import Truncation, truncation_target
+from odradek.broker.replication.follower.truncation.target import OffsetTruncationState, truncation_target
 from odradek.broker.replication.results import EpochEndOffset
 from odradek.log.topic_partition import TopicPartition
 
@@ -26,16 +26,22 @@ class History:
 @pytest.mark.parametrize(
     ("leader", "expected"),
     [
-        (EpochEndOffset(-1, -1), Truncation(7, True)),  # no answer: the fetch offset, which is the high watermark
-        (EpochEndOffset(-1, 6), Truncation(6, True)),  # an old leader that names no epoch
-        (EpochEndOffset(3, 8), Truncation(8, True)),  # same epoch, the leader ends earlier
-        (EpochEndOffset(3, 90), Truncation(10, True)),  # same epoch, we end earlier
-        (EpochEndOffset(2, 9), Truncation(4, False)),  # an epoch we do not have: down to our epoch 1, ask again
-        (EpochEndOffset(1, 2), Truncation(2, True)),
-        (EpochEndOffset(0, 3), Truncation(3, True)),  # older than everything we have
+        (
+            EpochEndOffset(-1, -1),
+            OffsetTruncationState(7, True),
+        ),  # no answer: the fetch offset, which is the high watermark
+        (EpochEndOffset(-1, 6), OffsetTruncationState(6, True)),  # an old leader that names no epoch
+        (EpochEndOffset(3, 8), OffsetTruncationState(8, True)),  # same epoch, the leader ends earlier
+        (EpochEndOffset(3, 90), OffsetTruncationState(10, True)),  # same epoch, we end earlier
+        (
+            EpochEndOffset(2, 9),
+            OffsetTruncationState(4, False),
+        ),  # an epoch we do not have: down to our epoch 1, ask again
+        (EpochEndOffset(1, 2), OffsetTruncationState(2, True)),
+        (EpochEndOffset(0, 3), OffsetTruncationState(3, True)),  # older than everything we have
     ],
 )
-def test_truncation(leader: EpochEndOffset, expected: Truncation) -> None:
+def test_truncation(leader: EpochEndOffset, expected: OffsetTruncationState) -> None:
     assert truncation_target(History(10, (1, 0), (3, 4)), 7, leader) == expected
 
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from odradek.broker.replication.log_dirs import future_log
-from odradek.broker.replication.log_dirs.future_log import Progress
+from odradek.broker.replication.log_dirs.future_log import CopyProgress
 from odradek.broker.replication.log_dirs.moves import LogDirMover
 from odradek.broker.replication.partition import Partition
 from odradek.log.cleaner.threads import CleanerConfig
@@ -118,7 +118,7 @@ def follower_append(partition: Partition, epoch: int, *values: bytes) -> None:
 
 def copy_all(partition: Partition, max_bytes: int = 300) -> None:
     for _ in range(10_000):
-        if future_log.copy_slice(partition, max_bytes).progress is Progress.CAUGHT_UP:
+        if future_log.copy_slice(partition, max_bytes).progress is CopyProgress.CAUGHT_UP:
             return
     raise AssertionError("the copy does not come to an end")
 
@@ -142,7 +142,7 @@ def test_a_move_while_records_come(broker: Broker) -> None:
     assert future.is_future
     assert future.parent_dir == broker.y
     number = 60
-    while future_log.copy_slice(partition, 500).progress is not Progress.CAUGHT_UP:
+    while future_log.copy_slice(partition, 500).progress is not CopyProgress.CAUGHT_UP:
         append(partition, b"%d" % number)
         number += 1
     append(partition, b"%d" % number)  # between the last slice and the exchange
@@ -362,7 +362,7 @@ def test_given_up(broker: Broker) -> None:
     assert future_log.has_other_target(partition, broker.x)
     assert not future_log.has_other_target(partition, broker.y)
     future_log.give_up(partition, broker.log_manager)
-    assert future_log.copy_slice(partition, 100).progress is Progress.GONE
+    assert future_log.copy_slice(partition, 100).progress is CopyProgress.GONE
     assert not future_log.exchange(partition, broker.log_manager, 100)
     assert len(list(Path(broker.y).glob("t-0.*-delete"))) == 1
     assert broker.log_manager.cleaner is not None
@@ -443,7 +443,7 @@ def test_whatever_happens_both_logs_end_the_same(broker: Broker, seed: int) -> N
             delete_old_segments(log)
         elif partition.future_log is not None:
             progress = future_log.copy_slice(partition, choose.randint(100, 2000)).progress
-            if progress is not Progress.CAUGHT_UP:
+            if progress is not CopyProgress.CAUGHT_UP:
                 continue
             expected = contents(log)
             assert future_log.exchange(partition, broker_log, 1 << 16)

@@ -14,7 +14,7 @@ from odradek.broker.replication.replica.state import (
     UNGUARDED,
     Dispute,
     Drain,
-    Membership,
+    IsrMembership,
     ReplicaState,
     Role,
     StoreWait,
@@ -31,7 +31,7 @@ EPOCH, BOTH = 5, (False, True)
 STATES = [
     ReplicaState(role, 2, EPOCH - 1, doubt, wait, dispute, History.OWN, EPOCH, membership, guidance)
     for role, doubt, wait, dispute, membership, guidance in product(
-        Role, Doubt, StoreWait, (None, Dispute(2, 7)), Membership, (GUARDED, UNGUARDED)
+        Role, Doubt, StoreWait, (None, Dispute(2, 7)), IsrMembership, (GUARDED, UNGUARDED)
     )
 ]
 STATES += [ReplicaState(role, doubt=Doubt.UNSURE, history=history) for role, history in product(Role, History)]
@@ -101,7 +101,7 @@ def test_every_state_takes_the_event_by_the_rules(kind):
         assert found.role is ROLES.get(kind, state.role)
         assert transition(found, event) == found or kind is e.Told, "an event that is repeated changes nothing"
         if found.doubt < state.doubt:
-            has_rejoined = state.membership is Membership.OUT and found.is_in_isr
+            has_rejoined = state.membership is IsrMembership.OUT and found.is_in_isr
             is_elected = state.role is not Role.LEADER and found.role is Role.LEADER
             is_new = kind is e.Started or (kind is e.Told and event.finding is e.Finding.CREATED)
             assert has_rejoined or is_elected or is_new, (state, event)

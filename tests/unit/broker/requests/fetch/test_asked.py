@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.broker.requests.fetch.asked import parse, parse_once
+from odradek.broker.requests.fetch.parsing import parse, parse_once
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from tests.support.versions import versions_of
 from tests.unit.broker.requests.fetch.serving import Link, request_of

@@ -11,7 +11,7 @@ from odradek.broker.replication.leader.awaited_followers import AwaitedFollowers
 from odradek.broker.replication.leader.isr_changes import maybe_shrink_isr
 from odradek.broker.replication.results import FetchPartitionData, LogReadResult
 from odradek.broker.requests import fetch_session_cache
-from odradek.broker.requests.fetch.asked import parse
+from odradek.broker.requests.fetch.parsing import parse
 from odradek.broker.requests.fetch.readers import ANY_CLIENT, params_of
 from odradek.broker.requests.fetch.reads import read_entries
 from odradek.broker.requests.fetch.subscriptions import has_enough

@@ -14,7 +14,7 @@ from odradek.broker.coordinators.groups.group_offsets import (
 )
 from odradek.broker.coordinators.groups.records.commit_series import CommitSeries, SeriesOffsets
 from odradek.broker.coordinators.groups.records.offset_batches import offsets_batch
-from odradek.broker.requests.kept import decisions
+from odradek.broker.requests.caches import decisions
 from odradek.broker.requests.offset_commit.admission import row_of
 from odradek.broker.requests.offset_commit.storing import Commits
 from odradek.broker.security.acl import authorizer

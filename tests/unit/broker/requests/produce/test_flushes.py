@@ -40,7 +40,7 @@ def write(log):
     run.batches[0] = checked(log, batch([b"v"]))
     leader_appends.write_run(log, run, run.batches, log.latest_epoch)
     assert run.size > 0
-    assert not run.aside
+    assert not run.special_results
 
 
 def test_a_flush_does_not_return_before_the_sync_that_covers_its_records(broker, topic, monkeypatch):

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from odradek.broker.requests.kept.routes import Routes
+from odradek.broker.requests.caches.routes import Routes
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from tests.support.polling import eventually

@@ -20,15 +20,15 @@ class Topic:
 
     def __init__(self, name: str | None, topic_id: bytes) -> None:
         self.name, self.id = name, topic_id
-        self.wanted: dict[int, Wanted] = {}
-        self.by_row: dict[Row, Wanted] = {}
+        self.wanted: dict[int, CachedPartition] = {}
+        self.by_row: dict[Row, CachedPartition] = {}
         """Only a connection's reader uses it."""
         self.standing: object = None
         """What decided which of the partitions may be read."""
         self.readable = 0
 
 
-class Wanted(Subscription):
+class CachedPartition(Subscription):
     """A subscription with what its requests ask for, and what its responses have said."""
 
     __slots__ = ("data", "encoded", "high_watermark", "key", "log_start_offset", "partition", "result", "row", "topic")

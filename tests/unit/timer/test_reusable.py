@@ -2,11 +2,11 @@
 
 from odradek.timer.clock import ManualClock
 from odradek.timer.executor import InlineExecutor
-from odradek.timer.kept import KeptOperation, KeptPurgatory
+from odradek.timer.reusable import ReusableOperation, ReusablePurgatory
 from odradek.timer.timer import SystemTimer
 
 
-class Operation(KeptOperation):
+class Operation(ReusableOperation):
     def is_ready(self):
         return False
 
@@ -19,7 +19,7 @@ class Operation(KeptOperation):
 
 def test_a_short_wait_that_begins_while_the_entry_moves_on_ends_in_time():
     clock, operation = ManualClock(), Operation()
-    purgatory = KeptPurgatory("kept", SystemTimer("kept", clock, InlineExecutor()))
+    purgatory = ReusablePurgatory("kept", SystemTimer("kept", clock, InlineExecutor()))
 
     def pass_time(ms):
         clock.advance(ms)

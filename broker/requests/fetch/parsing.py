@@ -18,7 +18,7 @@ _DECODERS: Final = FetchRequest.decode_rows
 _SESSION: Final = Struct(">ii").unpack_from
 
 
-class Asked:
+class FetchSpec:
     """All of a request but its session. Requests with equal bytes may share one object."""
 
     __slots__ = (
@@ -54,9 +54,9 @@ class Asked:
 settings_of: Final = attrgetter(
     "version", "replica_id", "replica_epoch", "max_wait_ms", "min_bytes", "max_bytes", "isolation_level", "rack_id"
 )
-"""What holds for all partitions of an `Asked`."""
+"""What holds for all partitions of an `FetchSpec`."""
 
-Parsed = tuple[Asked, int, int]
+Parsed = tuple[FetchSpec, int, int]
 """With the session id and epoch."""
 
 
@@ -69,7 +69,7 @@ class ParsedFetch(ParsedRequest):
 
 def parse(request: Request, max_entries: int) -> Parsed:
     """Raises `ProtocolError` or `TooManyEntriesError`."""
-    asked = Asked()
+    asked = FetchSpec()
     version = asked.version = request.header.api_version
     (
         _, replica_id, replica_state, asked.max_wait_ms, asked.min_bytes, asked.max_bytes, asked.isolation_level,
@@ -83,7 +83,7 @@ def parse(request: Request, max_entries: int) -> Parsed:
     return asked, session_id, epoch
 
 
-def parse_once(seen: dict[tuple[int, bytes, bytes], Asked], request: Request, max_entries: int) -> Parsed:
+def parse_once(seen: dict[tuple[int, bytes, bytes], FetchSpec], request: Request, max_entries: int) -> Parsed:
     """`parse` for one of several. Consumers at the same place send the same bytes, but for the eight of a session."""
     version, frame, start = request.header.api_version, request.frame, request.body_offset
     if type(frame) is not bytes:

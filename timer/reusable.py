@@ -1,4 +1,4 @@
-"""Operations that are kept from one wait to the next, as a fetcher's is.
+"""Operations that are reused from one wait to the next, as a fetcher's is.
 
 Such an operation is watched by no keys at first. Whoever changes what it waits for makes it *due* for a key, under any
 lock, and checks that key once it holds none. It also keeps its entry in the timing wheel when it completes. If the
@@ -23,10 +23,10 @@ _NEVER: Final = 1 << 62
 _PURGE_MS: Final = 1_000
 
 
-class KeptOperation(DelayedOperation):
+class ReusableOperation(DelayedOperation):
     """`is_completed` is true whenever it does not wait. A wait may end early, if a check of the last one comes late."""
 
-    purgatory: KeptPurgatory
+    purgatory: ReusablePurgatory
     """That of its last wait."""
 
     def __init__(self) -> None:
@@ -53,7 +53,7 @@ class KeptOperation(DelayedOperation):
         """This is called once for each wait."""
         raise NotImplementedError
 
-    def wait(self, purgatory: KeptPurgatory, timeout_ms: int) -> None:
+    def wait(self, purgatory: ReusablePurgatory, timeout_ms: int) -> None:
         """Begin a wait. The caller then looks once more."""
         self.purgatory = purgatory
         until_ms = self._until_ms = purgatory.now_ms() + timeout_ms
@@ -94,19 +94,19 @@ class KeptOperation(DelayedOperation):
                 return
 
 
-class KeptPurgatory(Purgatory[DelayedOperation]):
-    """A check of a key also takes the kept operations that are due for it. One that waits on is due no more."""
+class ReusablePurgatory(Purgatory[DelayedOperation]):
+    """A check of a key also takes the reusable operations that are due for it, which are then due no more."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
-        self.waiting: dict[KeptOperation, bool] = {}
-        self.due: dict[Hashable, dict[KeptOperation, int]] = {}
+        self.waiting: dict[ReusableOperation, bool] = {}
+        self.due: dict[Hashable, dict[ReusableOperation, int]] = {}
         """Each with the number of its wait. Looking for a key is lock-free."""
         self._due_lock = threading.Lock()
         self._purged_ms = 0
         super().__init__(*arguments, **options)
         self.now_ms = self.timer.clock.monotonic_ms
 
-    def make_due(self, operation: KeptOperation, key: Hashable) -> None:
+    def make_due(self, operation: ReusableOperation, key: Hashable) -> None:
         with self._due_lock:
             self.due.setdefault(key, {})[operation] = operation.waits
 
@@ -118,7 +118,7 @@ class KeptPurgatory(Purgatory[DelayedOperation]):
             completed = self.check(operations)
         return completed + super().check_and_complete(key) if key in self._lists.lists else completed
 
-    def check(self, operations: Iterable[KeptOperation]) -> int:
+    def check(self, operations: Iterable[ReusableOperation]) -> int:
         """Returns how many of them this has completed."""
         completed = 0
         for operation in operations:
@@ -148,7 +148,7 @@ class KeptPurgatory(Purgatory[DelayedOperation]):
 
     @property
     def num_delayed(self) -> int:
-        """The timer also has kept operations that do not wait."""
+        """Count the operations that wait. The timer also has reusable ones that do not."""
         with self._lists.lock:
             lists = [list(each) if isinstance(each, dict) else [each] for each in self._lists.lists.values()]
         return len({each for watched in lists for each in watched if not each.is_completed}.union(list(self.waiting)))
