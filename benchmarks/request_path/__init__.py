@@ -63,11 +63,11 @@ from odradek.network.protocol.message import Message
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from odradek.network.server.connections.table import ConnectionTable
+from odradek.network.server.connections.connection_info import ConnectionInfo
 from odradek.network.server.connections.transport import PlaintextTransport
+from odradek.network.server.reactor.connection_table import ConnectionTable
 from odradek.network.server.reactor.request_reader import RequestReader
 from odradek.network.server.reactor.response_writer import ResponseWriter
-from odradek.network.server.requests.connection_info import ConnectionInfo
 from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.requests.metrics import RequestMetrics
 from odradek.network.server.requests.request import ServerConnection

@@ -30,7 +30,7 @@ from odradek.network.protocol.messages.api_versions import (
 
 if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
-    from odradek.network.server.requests.connection_info import ConnectionInfo
+    from odradek.network.server.connections.connection_info import ConnectionInfo
 
 _SOFTWARE = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 

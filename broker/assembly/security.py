@@ -38,7 +38,7 @@ from odradek.timer.scheduler import Scheduler
 if TYPE_CHECKING:
     from odradek.network.protocol.header import RequestHeader
     from odradek.network.protocol.message import Message
-    from odradek.network.server.requests.connection_info import ConnectionInfo
+    from odradek.network.server.connections.connection_info import ConnectionInfo
 
 _ELECTION_CHECK_MS = 1_000
 

@@ -11,7 +11,7 @@ from odradek.network.server.connections.other_hosts import is_other_host
 
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
-    from odradek.network.server.requests.connection_info import ConnectionInfo
+    from odradek.network.server.connections.connection_info import ConnectionInfo
 
 logger = logging.getLogger("broker.server")
 

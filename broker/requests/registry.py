@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
     from odradek.broker.requests.contract import GroupHandler
     from odradek.network.protocol.header import RequestHeader
-    from odradek.network.server.requests.connection_info import ConnectionInfo
+    from odradek.network.server.connections.connection_info import ConnectionInfo
     from odradek.network.server.requests.request import Request
 
 RequestT = TypeVar("RequestT")

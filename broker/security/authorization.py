@@ -9,7 +9,7 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import Protocol
 
-from odradek.network.server.requests.connection_info import ConnectionInfo
+from odradek.network.server.connections.connection_info import ConnectionInfo
 
 
 class Operation(IntEnum):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.network.server.requests.connection_info import ConnectionInfo
+from odradek.network.server.connections.connection_info import ConnectionInfo
 
 ERRORS: tuple[type[BaseException], ...] = (RuntimeError, SystemExit, KeyboardInterrupt, RecursionError, MemoryError)
 

@@ -25,7 +25,7 @@ from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
 from odradek.broker.coordinators.groups.group import Group, GroupBase
 from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.coordinators.groups.presence import Presence, Sign
-from odradek.network.server.requests.connection_info import ConnectionInfo
+from odradek.network.server.connections.connection_info import ConnectionInfo
 from odradek.timer.clock import Clock
 from odradek.timer.timer import Timer
 

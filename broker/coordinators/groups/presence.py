@@ -7,7 +7,7 @@ from collections.abc import Callable
 from enum import Enum, auto
 from typing import Final
 
-from odradek.network.server.requests.connection_info import ConnectionInfo
+from odradek.network.server.connections.connection_info import ConnectionInfo
 from odradek.timer.clock import Clock
 from odradek.timer.timer import CallTask, Timer
 

@@ -17,7 +17,7 @@ from odradek.broker.coordinators.groups.offsets.commits import Offsets
 from odradek.broker.coordinators.groups.records.commit_series import CommitSeries, layout_of
 from odradek.broker.security.authorization import Authorizer, Operation, ResourceType
 from odradek.network.protocol.messages.offset_commit import OffsetCommitRequest
-from odradek.network.server.requests.connection_info import ConnectionInfo
+from odradek.network.server.connections.connection_info import ConnectionInfo
 from odradek.network.server.requests.request import Request
 
 MAX_KEPT_BYTES: Final = 16 << 20

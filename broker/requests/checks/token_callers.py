@@ -10,7 +10,7 @@ from typing import Any
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.delegation_tokens import Principal, TokenManager
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.server.requests.connection_info import ANONYMOUS
+from odradek.network.server.connections.connection_info import ANONYMOUS
 
 
 def caller_of(call: Call[Any]) -> Principal:

@@ -18,7 +18,7 @@ from odradek.network.protocol.errors import ErrorCode
 if TYPE_CHECKING:
     from odradek.log.partition.partition_log import PartitionLog
     from odradek.network.protocol.messages.produce import ProduceRequest
-    from odradek.network.server.requests.connection_info import ConnectionInfo
+    from odradek.network.server.connections.connection_info import ConnectionInfo
 
 OVERTAKING: Final = ErrorCode.NETWORK_EXCEPTION
 """The outcome of a batch whose connection is closed. The partition's own refusals take precedence."""

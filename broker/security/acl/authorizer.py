@@ -33,7 +33,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 
 if TYPE_CHECKING:
     from odradek.controller.zk.client import ZkClient
-    from odradek.network.server.requests.connection_info import ConnectionInfo
+    from odradek.network.server.connections.connection_info import ConnectionInfo
     from odradek.timer.clock import Clock
     from odradek.timer.worker import Workers
 

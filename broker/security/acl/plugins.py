@@ -31,7 +31,7 @@ from odradek.network.inputs.plugins import make_configured
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
     from odradek.controller.zk.client import ZkClient
-    from odradek.network.server.requests.connection_info import ConnectionInfo
+    from odradek.network.server.connections.connection_info import ConnectionInfo
     from odradek.timer.clock import Clock
     from odradek.timer.worker import Workers
 

@@ -25,7 +25,7 @@ from odradek.timer.clock import is_never
 
 if TYPE_CHECKING:
     from odradek.network.protocol.message import Message
-    from odradek.network.server.requests.connection_info import ConnectionInfo
+    from odradek.network.server.connections.connection_info import ConnectionInfo
     from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.security.sasl.authenticator")

@@ -48,8 +48,8 @@ from odradek.network.sasl.unsecured_token import UnsecuredValidator
 if TYPE_CHECKING:
     from odradek.broker.security.sasl.scram_credentials import ScramCredentials
     from odradek.network.server.connections.authenticator import Authenticator, AuthenticatorFactory
+    from odradek.network.server.connections.connection_info import ConnectionInfo
     from odradek.network.server.connections.transport import Transport
-    from odradek.network.server.requests.connection_info import ConnectionInfo
     from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.security.sasl.listeners")

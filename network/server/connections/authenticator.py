@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any, Protocol
 if TYPE_CHECKING:
     from odradek.network.protocol.header import RequestHeader
     from odradek.network.sasl.mechanism import Credential
+    from odradek.network.server.connections.connection_info import ConnectionInfo
     from odradek.network.server.connections.transport import Transport
-    from odradek.network.server.requests.connection_info import ConnectionInfo
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,9 +15,9 @@ if TYPE_CHECKING:
     from odradek.network.protocol.api import ApiSpec
     from odradek.network.protocol.file_range import FileRange
     from odradek.network.server.connections.authenticator import Authenticator
+    from odradek.network.server.connections.connection_info import ConnectionInfo
     from odradek.network.server.connections.transport import Transport
     from odradek.network.server.event_loop import Timer
-    from odradek.network.server.requests.connection_info import ConnectionInfo
 
 _ARRIVED_BYTES: Final = 8 << 20
 """More than a socket's receive buffer holds by default. It ends the reading of a peer that keeps sending."""

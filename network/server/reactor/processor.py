@@ -22,16 +22,16 @@ from typing import TYPE_CHECKING
 
 from odradek.network.protocol.api import ApiKey
 from odradek.network.server.config import NEW_CONNECTIONS_PER_PROCESSOR, ListenerConfig
-from odradek.network.server.connections.table import ConnectionTable
+from odradek.network.server.connections.connection_info import ANONYMOUS, ConnectionInfo, java_host
 from odradek.network.server.event_loop import EventLoop
 from odradek.network.server.limits.connection_budget import ConnectionBudget
 from odradek.network.server.reactor.baton import Replaced
+from odradek.network.server.reactor.connection_table import ConnectionTable
 from odradek.network.server.reactor.request_reader import RequestReader
 from odradek.network.server.reactor.response_writer import ResponseWriter, let_thread_borrow_loops
 from odradek.network.server.reactor.turn_selector import TurnSelector
 from odradek.network.server.reactor.wake_up import WakeUp
 from odradek.network.server.requests.channel import RequestChannel
-from odradek.network.server.requests.connection_info import ANONYMOUS, ConnectionInfo, java_host
 from odradek.network.server.requests.handler_pool import Handler
 from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.requests.metrics import RequestMetrics

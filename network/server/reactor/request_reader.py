@@ -25,8 +25,8 @@ from odradek.timer.news import News
 
 if TYPE_CHECKING:
     from odradek.network.protocol.header import RequestHeader
-    from odradek.network.server.connections.table import ConnectionTable
     from odradek.network.server.limits.memory_pool import MemoryPool
+    from odradek.network.server.reactor.connection_table import ConnectionTable
     from odradek.network.server.reactor.response_writer import ResponseWriter
     from odradek.timer.clock import Clock
 

@@ -21,7 +21,7 @@ from odradek.network.server.requests.request import ServerConnection
 from odradek.platform.disk import awaited, read_through
 
 if TYPE_CHECKING:
-    from odradek.network.server.connections.table import ConnectionTable
+    from odradek.network.server.reactor.connection_table import ConnectionTable
     from odradek.network.server.reactor.successors import Successors
     from odradek.network.server.requests.metrics import RequestMetrics
     from odradek.network.server.requests.request import Request

@@ -15,8 +15,8 @@ from odradek.network.server.connections.state import ConnectionState
 
 if TYPE_CHECKING:
     from odradek.network.protocol.api import ApiSpec
+    from odradek.network.server.connections.connection_info import ConnectionInfo
     from odradek.network.server.limits.memory_pool import MemoryPool
-    from odradek.network.server.requests.connection_info import ConnectionInfo
 
 logger = logging.getLogger("network.server.request")
 

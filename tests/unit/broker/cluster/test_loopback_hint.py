@@ -7,8 +7,8 @@ import pytest
 
 from odradek.broker.cluster.loopback_hint import LoopbackHint
 from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.network.server.connections.connection_info import ConnectionInfo
 from odradek.network.server.connections.other_hosts import is_other_host
-from odradek.network.server.requests.connection_info import ConnectionInfo
 
 # The addresses are those for documentation: 198.51.100.0/24 and 2001:db8::/64, each with a gateway at 1.
 ROUTES = """\

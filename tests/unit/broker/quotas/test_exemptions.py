@@ -19,7 +19,7 @@ from odradek.broker.requests.registry import HANDLERS
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.header import RequestHeader, encode_request
 from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest, ControlledShutdownResponse
-from odradek.network.server.requests.connection_info import ConnectionInfo
+from odradek.network.server.connections.connection_info import ConnectionInfo
 from odradek.network.server.requests.request import Request
 from odradek.timer.clock import ManualClock
 from odradek.timer.metrics import NULL_METRICS

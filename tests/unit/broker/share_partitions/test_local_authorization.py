@@ -11,7 +11,7 @@ from odradek.broker.security.authorization import CLUSTER_NAME, Operation, Resou
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
-from odradek.network.server.requests.connection_info import ANONYMOUS, ConnectionInfo
+from odradek.network.server.connections.connection_info import ANONYMOUS, ConnectionInfo
 from tests.support import wire
 from tests.support.polling import eventually
 from tests.support.share_member import REJECT, ShareMember, new_group

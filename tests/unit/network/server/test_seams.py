@@ -13,8 +13,8 @@ from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.header import RequestHeader
 from odradek.network.server.config import ListenerConfig
 from odradek.network.server.connections.authenticator import AuthenticationStep, SessionExpired
+from odradek.network.server.connections.connection_info import ConnectionInfo
 from odradek.network.server.connections.transport import PlaintextTransport, Transport
-from odradek.network.server.requests.connection_info import ConnectionInfo
 from odradek.network.server.requests.inline import InlineRule
 from tests.support.polling import eventually
 from tests.support.sockets import EchoBroker, RawClient, Servers, api_versions_frame, produce_frame

@@ -18,7 +18,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader
 from odradek.network.protocol.messages.join_group import JoinGroupRequest
 from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup
-from odradek.network.server.requests.connection_info import ConnectionInfo
+from odradek.network.server.connections.connection_info import ConnectionInfo
 from tests.support.consumer_groups import CONFIG, Client
 from tests.support.groups import Coordinator
 from tests.unit.broker.requests.parked import open_parking

@@ -27,7 +27,7 @@ from odradek.network.protocol.messages.produce import (
     TopicProduceResponse,
 )
 from odradek.network.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
-from odradek.network.server.requests.connection_info import ConnectionInfo
+from odradek.network.server.connections.connection_info import ConnectionInfo
 from odradek.network.server.requests.request import Request
 
 

@@ -18,7 +18,7 @@ from odradek.network.protocol.messages.leader_and_isr import (
     LeaderAndIsrRequest,
     LeaderAndIsrTopicState,
 )
-from odradek.network.server.requests.connection_info import ConnectionInfo
+from odradek.network.server.connections.connection_info import ConnectionInfo
 from odradek.network.server.requests.request import Request
 from odradek.timer.chance import SeededChance
 from odradek.timer.metrics import NULL_METRICS

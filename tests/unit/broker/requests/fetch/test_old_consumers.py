@@ -27,7 +27,7 @@ from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
-from odradek.network.server.requests.connection_info import ConnectionInfo
+from odradek.network.server.connections.connection_info import ConnectionInfo
 from odradek.network.server.requests.request import Request
 from odradek.platform.files import fs
 from odradek.timer.clock import ManualClock

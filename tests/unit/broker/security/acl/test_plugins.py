@@ -31,7 +31,7 @@ from odradek.broker.security.acl.store import (
     read_literal_notification,
 )
 from odradek.broker.security.authorization import AllowEverything, Operation, ResourceType, authorized_operations
-from odradek.network.server.requests.connection_info import ConnectionInfo
+from odradek.network.server.connections.connection_info import ConnectionInfo
 from odradek.timer.clock import ManualClock
 
 BASE = {"zookeeper.connect": "127.0.0.1:1", "broker.id": "1"}

@@ -23,7 +23,7 @@ from odradek.network.sasl.plain import JaasPasswords, PlainServer
 from odradek.network.sasl.scram import ScramClient, ScramServer
 from odradek.network.sasl.scram_credential import SHA_256, SHA_512, ScramCredential, credential_of, salted_password
 from odradek.network.server.connections.authenticator import AuthenticationStep, SessionExpired
-from odradek.network.server.requests.connection_info import ConnectionInfo
+from odradek.network.server.connections.connection_info import ConnectionInfo
 from odradek.timer.clock import ManualClock
 
 USERS = {"user_alice": "secret", "user_bob": "other"}

@@ -15,8 +15,8 @@ import pytest
 
 from odradek.network.server.config import ListenerConfig
 from odradek.network.server.connections import table
+from odradek.network.server.connections.connection_info import ANONYMOUS
 from odradek.network.server.connections.tls_transport import TlsTransport
-from odradek.network.server.requests.connection_info import ANONYMOUS
 from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.socket_server import SocketServer
 from odradek.network.tls.certificates import distinguished_name, subject

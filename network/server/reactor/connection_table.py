@@ -14,9 +14,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from odradek.network.protocol.api import ApiKey
+from odradek.network.server.connections.connection_info import UNKNOWN_SOFTWARE
 from odradek.network.server.connections.flow import CLOSING, DRAINING
 from odradek.network.server.limits.connection_budget import CONTENDED_PROVISIONAL_MS, PROVISIONAL_MS, ConnectionBudget
-from odradek.network.server.requests.connection_info import UNKNOWN_SOFTWARE
 from odradek.network.server.requests.request import ServerConnection
 
 if TYPE_CHECKING:
