@@ -54,7 +54,7 @@ def test_at_the_deadline_the_outcome_hears_what_has_lasted():
 @pytest.mark.parametrize("first", Cause)
 def test_no_cause_starves_another_and_all_stay_within_the_bound(first):
     parking, causes = open_parking(), [first, *(each for each in Cause if each is not first)]
-    assert [len(fill(parking, each)) for each in causes] == [64, 32, 16, 8, 4, 2]
+    assert [len(fill(parking, each)) for each in causes] == [64, 32, 16, 8, 4, 2, 1]
     assert not any(fill(parking, each) for each in causes)
     for each in causes:
         parking.release(each)

@@ -14,9 +14,9 @@ from typing import Any
 import pytest
 
 from odradek.network.server.config import ListenerConfig
-from odradek.network.server.connections import table
 from odradek.network.server.connections.connection_info import ANONYMOUS
 from odradek.network.server.connections.tls_transport import TlsTransport
+from odradek.network.server.reactor import connection_table
 from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.socket_server import SocketServer
 from odradek.network.tls.certificates import distinguished_name, subject
@@ -154,7 +154,7 @@ def test_garbage_instead_of_a_handshake(
 def test_handshakes_that_stop_half_way_are_bounded(
     monkeypatch: pytest.MonkeyPatch, server: SocketServer, authority: Authority
 ) -> None:
-    monkeypatch.setattr(table, "HANDSHAKES", 5)
+    monkeypatch.setattr(connection_table, "HANDSHAKES", 5)
     with connect(server, client_context(authority)) as bystander:
         half = [socket.create_connection(("127.0.0.1", server.bound_port("SSL"))) for _ in range(20)]
         try:
@@ -172,7 +172,7 @@ def test_handshakes_that_stop_half_way_are_bounded(
 
 
 def test_a_handshake_has_an_end(monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> None:
-    monkeypatch.setattr(table, "HANDSHAKE_MS", 1)
+    monkeypatch.setattr(connection_table, "HANDSHAKE_MS", 1)
     server: SocketServer = request.getfixturevalue("server")
     with socket.create_connection(("127.0.0.1", server.bound_port("SSL")), 20) as sock:
         assert sock.recv(1) == b""
