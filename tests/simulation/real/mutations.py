@@ -63,7 +63,7 @@ def mutation(invariant: Invariant, plan: Plan = THREE_BROKERS) -> Callable[[Plan
 # -- the log -----------------------------------------------------------------------------------------------------------
 
 
-@mutation(Invariant.DURABILITY, ONE_BROKER)
+@mutation(Invariant.COMPLETE_ISR, ONE_BROKER)
 def a_flush_syncs_nothing(patch: Patch) -> None:
     patch.setattr(FileRecords, "flush", lambda self: True)
 
