@@ -146,7 +146,7 @@ def test_one_batch_may_reach_into_half_of_its_leaders_reserve_which_then_hands_o
     site.leave(RESERVE * 11 // 10, 1)
     assert site.write(RESERVE * 7 // 10).error_code == E.NOT_ENOUGH_REPLICAS
     assert site.write(RESERVE // 2).error_code == E.NONE
-    site.wait(lambda: site.state.leader != 1)
+    site.wait(lambda: any(site.cluster.brokers[each].server.replica_manager.partitions.leaders() for each in (2, 3)))
     assert site.write(RESERVE * 7 // 10, acks=-1).error_code == E.NONE
 
 
