@@ -106,7 +106,7 @@ def accept(store: Store, places: list[Place], force: bool) -> None:
     found = {place: load_intent(store, place) for place in places}
     doubted = {place: recorded for place, recorded in found.items() if recorded.intent.doubted is not None}
     if not doubted:
-        note(f"No leader of {places[0].topic} doubts its settings.")
+        note(f"No leader of {places[0].topic} doubts its settings; nothing was changed for the topic.")
         return
     rows(["PARTITION", "SETTINGS"], [[place.partition, changes_of(it.intent)] for place, it in doubted.items()])
     _confirm("Delete records by these settings?", force)
