@@ -36,7 +36,7 @@ class Question:
     """Whether the coordinator is to add those that do not."""
 
     def answer(self, error: ErrorCode) -> None:
-        """The same for all partitions."""
+        """Give the same verdict for all partitions."""
         self.verdict(dict.fromkeys(self.partitions, error))
 
 

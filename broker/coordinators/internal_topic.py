@@ -28,14 +28,14 @@ _new = tuple.__new__  # a third of the time of a named tuple's constructor
 
 
 class InternalTopic:
-    """A `CoordinatorLog`. Thread-safe.
+    """The `CoordinatorLog` of an internal topic in the replica manager.
 
-    What an append puts off (checks of purgatories) is run by whoever holds no lock any more: the dispatcher after a
-    handler, a worker after a step.
+    Thread-safe. What an append puts off (checks of purgatories) is run by whoever holds no lock any more: the
+    dispatcher after a handler, a worker after a step.
     """
 
     def __init__(self, name: str, replica_manager: ReplicaManager, ask: Ask) -> None:
-        """`ask` asks the coordinators of transactional batches."""
+        """Create the log of the topic `name`. `ask` asks the coordinators of transactional batches."""
         self.name = name
         self._replica_manager = replica_manager
         self._ask = ask
@@ -144,7 +144,7 @@ class InternalTopic:
 
 
 def _call_back(writes: Sequence[Write]) -> None:
-    """Every callback runs; the first that fails has its exception raised afterwards."""
+    """Call each write's callback with its result. If any raises, the first exception is raised after all have run."""
     failure = None
     for write in writes:
         try:

@@ -53,7 +53,10 @@ class Ownership(Generic[T]):
     # --- loading and unloading ---
 
     def begin_load(self, partition: int, epoch: int) -> bool:
-        """Whether the caller has to load the partition."""
+        """Note an election at this epoch, and mark the partition as loading if it must be loaded.
+
+        True if it must.
+        """
         with self.lock:
             if not self._take_epoch(partition, epoch):
                 return False
@@ -80,7 +83,7 @@ class Ownership(Generic[T]):
             return self._loading.get(partition) == epoch
 
     def abandon_load(self, partition: int, epoch: int) -> None:
-        """The load failed."""
+        """Record that the load at this epoch failed, unless it was overtaken."""
         with self.lock:
             if self._loading.get(partition) == epoch:
                 self._failed[partition] = self._loading.pop(partition)

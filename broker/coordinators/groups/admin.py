@@ -55,7 +55,7 @@ class GroupAdmin:
         return error, found
 
     def describe_group(self, group_id: str) -> GroupDescription:
-        """A group that does not exist, or is none of the classic protocol, is described as Dead."""
+        """Describe a classic group. One that does not exist, or is of another type, is described as Dead."""
         error = self._owned.status_error(group_id, allow_empty_id=True)
         if error is not ErrorCode.NONE:
             return GroupDescription(error)

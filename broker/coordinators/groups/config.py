@@ -22,7 +22,7 @@ class ValueVersions:
 
     @classmethod
     def for_protocol(cls, at_least: Callable[[str], bool]) -> ValueVersions:
-        """`at_least` tells whether the inter-broker protocol is at least a named version."""
+        """The versions for an inter-broker protocol. `at_least` tells whether it is at least a named version."""
         offset = 3 if at_least("2.1-IV1") else 2 if at_least("2.1-IV0") else 1
         group = 3 if at_least("2.3-IV0") else 2 if at_least("2.1-IV0") else 1 if at_least("0.10.1-IV0") else 0
         return cls(offset, group)
@@ -30,7 +30,7 @@ class ValueVersions:
 
 @dataclass(frozen=True, slots=True)
 class GroupConfig:
-    """Defaults are Kafka's."""
+    """The group coordinator's settings, with Kafka's defaults."""
 
     min_session_timeout_ms: int = 6_000
     max_session_timeout_ms: int = 1_800_000

@@ -98,9 +98,12 @@ class GroupCoordinator:
         is_free: Callable[[TracedLock], bool] = lambda lock: True,
         on_load: Callable[[int], None] = lambda partition: None,
     ) -> None:
-        """`new_id` makes the unique part of members' ids; a random uuid unless it is given. Without `share_services`
-        there is no `share`, and share groups in the log are only listed. Loaded offsets are checked against
-        `topic_registry`, which the coordinator shuts down."""
+        """Create the coordinator and its parts.
+
+        `new_id` makes the unique part of members' ids; a random uuid unless it is given. Without `share_services` there
+        is no `share`, and share groups in the log are only listed. Loaded offsets are checked against `topic_registry`,
+        which the coordinator shuts down.
+        """
         clock, chance, self._scheduler, self._rebalances, self._heartbeats, self._metrics = surroundings
         new_id = new_id or (lambda: str(random_uuid(chance)))
         self.config = config
@@ -175,7 +178,7 @@ class GroupCoordinator:
 
     @property
     def timer(self) -> Timer:
-        """For short tasks that must not wait behind loads, which can take all of the scheduler's threads."""
+        """The timer for short tasks that must not wait behind loads, which can take all of the scheduler's threads."""
         return self._rebalances.timer
 
     # --- life ---
@@ -233,7 +236,11 @@ class GroupCoordinator:
     def on_markers(
         self, producer_id: int, markers: Mapping[int, IsLater], commit: bool, on_done: Callable[[], None]
     ) -> None:
-        """`on_transaction_completed` for a caller that may be late. `markers` is by partition."""
+        """Commit or drop a producer's pending offsets in the background, after its transaction markers were written.
+
+        For each partition, `markers` tells whether the batch at an offset came after the marker, so the call may be
+        late.
+        """
 
         def complete(partition: int, done: Callable[[None], None]) -> None:
             try:
@@ -247,7 +254,7 @@ class GroupCoordinator:
         gather(markers, start, lambda _: on_done())
 
     def on_partitions_deleted(self, partitions: Iterable[TopicPartition]) -> None:
-        """Topics were deleted: their offsets go from every group, in the background."""
+        """Remove the offsets of deleted partitions from every group, in the background."""
         gone = frozenset(partitions)
 
         def run(partition: int) -> None:
@@ -260,7 +267,10 @@ class GroupCoordinator:
             self._lanes.submit(partition, partial(run, partition))
 
     def _expire(self) -> None:
-        """A held directory would refuse the tombstones, so its groups wait for the next round."""
+        """Queue a round of offset expiry for each partition that has none queued.
+
+        A held directory would refuse the tombstones, so its groups wait for the next round.
+        """
 
         def run(partition: int) -> None:
             self._expiring.discard(partition)
@@ -291,7 +301,7 @@ class GroupCoordinator:
         self.on_load(partition)
 
     def on_load(self, partition: int) -> None:
-        """This is called when a load has ended, whatever its outcome."""
+        """Tell the listener that a load of the partition has ended, whatever its outcome."""
         self._on_load(partition)
 
     def _unload(self, partition: int, leader_epoch: int | None) -> None:
@@ -379,7 +389,7 @@ class GroupCoordinator:
             self._classic.sync_group(request, callback)
 
     def heartbeat(self, request: HeartbeatRequest) -> ErrorCode:
-        """The member is alive; tells whether it must join again."""
+        """Handle a Heartbeat of the classic protocol. The result tells whether the member must join again."""
         error = self.owned.status_error(request.group_id)
         if error is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
             return ErrorCode.NONE  # nothing is known against it, and all sessions start afresh after the load

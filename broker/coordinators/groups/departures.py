@@ -34,7 +34,10 @@ logger = logging.getLogger("broker.groups.coordinator")
 
 @dataclass(frozen=True)
 class Departures:
-    """Thread-safe. It exists only if `odradek.group.disconnect.grace.ms` is set."""
+    """Removes members that a rebalance waits for, once their connections have been closed for the grace period.
+
+    Thread-safe. It exists only if `odradek.group.disconnect.grace.ms` is set.
+    """
 
     owned: GroupMetadataManager
     rebalancer: Rebalancer
@@ -44,7 +47,7 @@ class Departures:
     grace_ms: int
 
     def note(self, sign: Sign, connection: ConnectionInfo, group_id: str, member_id: str) -> None:
-        """An authorized request names this member. It is a sign of life even if it is then refused.
+        """Record an authorized request as a sign of life of the member that it names, even if it is then refused.
 
         Lock-free: each access to the group is atomic, and `_check` forgets a member that has left meanwhile.
         """
@@ -97,7 +100,10 @@ class Departures:
 
 
 def _has_dynamic_member(group: Group | None, member_id: str) -> TypeGuard[ClassicGroup | ConsumerGroup]:
-    """An id that was only handed out counts, because a rebalance waits for it too."""
+    """Whether the group has this member, and the member is not static.
+
+    An id that was only handed out counts, because a rebalance waits for it too.
+    """
     if isinstance(group, ClassicGroup):
         member = group.members.get(member_id)
         return member_id in group.pending_members if member is None else not member.is_static

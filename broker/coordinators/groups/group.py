@@ -78,7 +78,7 @@ class Group(ABC):
 
     @abstractmethod
     def die(self) -> None:
-        """The end of a group that nobody waits for."""
+        """Mark the group dead. No request may be waiting for it."""
 
     @abstractmethod
     def record_keys(self) -> list[bytes]:
@@ -93,7 +93,7 @@ class Group(ABC):
         return True
 
     def supersede(self, older: Group) -> None:  # noqa: B027
-        """The log also holds an older group of another type with this id, whose tombstones were never written."""
+        """Note an older group of another type with this id, which the log holds because it has no tombstones."""
 
     @abstractmethod
     def overview(self) -> GroupOverview:
@@ -158,14 +158,14 @@ class GroupKeeper(Protocol[G_contra]):
     """What the coordinator of one protocol does with its groups when the partition moves."""
 
     def on_loaded(self, group: G_contra) -> None:
-        """The group was read from the log: its members' sessions begin anew."""
+        """Start the sessions of the members of a group that was read from the log."""
 
     def on_unloaded(self, group: G_contra) -> None:
-        """The group is another coordinator's, or gone: nobody is left waiting."""
+        """End a group that has moved to another coordinator or is gone, and leave no request waiting."""
 
 
 class OffsetsGroupKeeper(GroupKeeper[G_contra], Protocol[G_contra]):
     """The coordinator of a protocol whose members commit offsets."""
 
     def on_commit(self, group: G_contra, member_id: str) -> None:
-        """A member has committed offsets; called under the group's lock."""
+        """Note that a member has committed offsets. Called under the group's lock."""

@@ -67,7 +67,9 @@ def commit_timestamp(commit: CommittedOffset) -> int:
 
 
 class GroupOffsets:
-    """Guarded by the group's lock.
+    """The committed and pending offsets of one group.
+
+    Guarded by the group's lock.
 
     A commit is pending from its append until the acknowledgement. A commit of a transaction stays pending for its
     producer, first without a batch offset, until the marker. A plain commit that reached the log but was not
@@ -105,7 +107,7 @@ class GroupOffsets:
         """Commits that a pending one replaces unless its append fails, by producer (None if plain) and partition."""
 
     def __len__(self) -> int:
-        """Lock-free."""
+        """The number of committed offsets. It needs no lock."""
         return len(self._committed)
 
     @property
@@ -162,7 +164,7 @@ class GroupOffsets:
         pending.update(offsets.items())
 
     def all_appended(self, offsets: _Offsets, batch_offset: int) -> None:
-        """The batch with these offsets is in the log and acknowledged."""
+        """Make pending offsets the committed ones, because their batch is in the log and acknowledged."""
         if offsets is self._awaited:
             series = offsets.series  # type: ignore[attr-defined]
             if self._series is not None and series in self._series:  # whose commit was acknowledged before this began
@@ -184,7 +186,10 @@ class GroupOffsets:
             self._take(partition, _new(CommittedOffset, (batch_offset, value)))
 
     def failed(self, partition: TopicPartition, value: OffsetAndMetadata, batch_offset: int = -1) -> None:
-        """The commit was not acknowledged. It has a `batch_offset` if it reached this broker's log."""
+        """Drop a pending commit that was not acknowledged.
+
+        If it reached this broker's log, it has a `batch_offset` and is kept as unconfirmed.
+        """
         if self.pending.get(partition) is value:
             previous = self._pop_earlier(None, partition)
             if previous is None:
@@ -198,7 +203,7 @@ class GroupOffsets:
             self.unconfirmed[partition] = CommittedOffset(batch_offset, value)
 
     def confirm(self) -> None:
-        """The log is replicated to its end, so the unconfirmed commits are stored."""
+        """Make the unconfirmed commits the committed ones, because the log is replicated to its end."""
         for partition, commit in self.unconfirmed.items():
             self._take(partition, commit)
         self.unconfirmed.clear()
@@ -213,7 +218,10 @@ class GroupOffsets:
             of_producer[partition] = CommittedOffset(-1, value)
 
     def appended_txn(self, producer_id: int, partition: TopicPartition, commit: CommittedOffset) -> None:
-        """The commit is in the log, where the producer's marker decides it even if it was not acknowledged."""
+        """Record where a transactional commit is in the log.
+
+        The producer's marker decides it there, even if it was not acknowledged.
+        """
         of_producer = self.pending_txn.get(producer_id, {})
         if partition in of_producer and of_producer[partition].value is commit.value:
             of_producer[partition] = commit
@@ -222,7 +230,7 @@ class GroupOffsets:
             earlier[:] = [commit if each.value is commit.value else each for each in earlier]
 
     def failed_txn(self, producer_id: int, partition: TopicPartition, value: OffsetAndMetadata) -> None:
-        """The commit did not reach the log: the producer's previous one for the partition applies again."""
+        """Drop a transactional commit that did not reach the log. The producer's previous one applies again."""
         of_producer = self.pending_txn.get(producer_id, {})
         if partition not in of_producer or of_producer[partition].value is not value:
             self._drop_earlier(producer_id, partition, value)
@@ -234,7 +242,10 @@ class GroupOffsets:
                 del self.pending_txn[producer_id]
 
     def complete_txn(self, producer_id: int, commit: bool) -> None:
-        """The marker has come. Raises ValueError for an offset that was never appended."""
+        """Commit or drop a producer's pending offsets, as its marker says.
+
+        Raises ValueError for an offset that was never appended.
+        """
         for partition, staged in self.pending_txn.pop(producer_id, {}).items():
             self._earlier.pop((producer_id, partition), None)
             if not commit:
@@ -324,7 +335,7 @@ class GroupOffsets:
         return earlier.pop()
 
     def _drop_earlier(self, producer_id: int | None, partition: TopicPartition, value: OffsetAndMetadata) -> bool:
-        """Returns whether the value was among the earlier commits."""
+        """Remove a value from the earlier pending commits of a partition. Returns whether it was among them."""
         earlier = self._earlier.get((producer_id, partition), [])
         for index, each in enumerate(earlier):
             if each.value is value:

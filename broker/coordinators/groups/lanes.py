@@ -12,7 +12,10 @@ from odradek.timer.scheduler import Scheduler
 
 
 class Lanes:
-    """Thread-safe. Work that is stuck behind a disk takes one thread of the scheduler, and delays only its own lane."""
+    """Queues of background work on the scheduler, one for each partition of the offsets topic.
+
+    Thread-safe. Work that is stuck behind a disk takes one thread of the scheduler, and delays only its own lane.
+    """
 
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler

@@ -89,7 +89,10 @@ def _replay(
     decode: Callable[[int, str, bytes], GroupChange[E]],
     epoch_version: int,
 ) -> Iterator[tuple[int, E]]:
-    """Records of a group without an epoch are the remains of one that was deleted."""
+    """Build consumer or share groups from their records. Each comes with the offset of its epoch record.
+
+    Records of a group without an epoch are the remains of one that was deleted.
+    """
     epochs: dict[str, int] = {}
     made: dict[str, E] = {}
     for offset, key, value in records:
@@ -245,7 +248,10 @@ def load(batches: Iterable[Batch], clock: Clock) -> LoadedGroups:
 
 
 def _groups(found: list[_Values], clock: Clock) -> dict[str, Group]:
-    """If a group changed its type and the tombstones of what it was did not reach the log, the later one counts."""
+    """Build the groups of all types from their records, by group id.
+
+    If a group changed its type and the tombstones of what it was did not reach the log, the later one counts.
+    """
     latest: dict[str, tuple[int, Group]] = {}
     for stored, of_type in zip(_STORED_TYPES, found, strict=True):
         records = (

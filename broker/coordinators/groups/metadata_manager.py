@@ -48,7 +48,9 @@ class LoadedGroups:
 
 
 class GroupMetadataManager:
-    """Thread-safe: the ownership's lock guards the maps (see `broker/server/lock_order.py`).
+    """Loads, keeps and finds the groups that this broker coordinates.
+
+    Thread-safe: the ownership's lock guards the maps (see `broker/server/lock_order.py`).
 
     `is_active` from the coordinator's start to its shutdown.
     """
@@ -88,7 +90,7 @@ class GroupMetadataManager:
         return self.ownership.error(self.partition_of(group_id))
 
     def status_error(self, group_id: str | None, *, allow_empty_id: bool = False) -> ErrorCode:
-        """What is checked before anything of a group is looked at."""
+        """The error for an invalid group id, or for a group that this broker does not serve now; otherwise NONE."""
         if group_id is None or (not group_id and not allow_empty_id):
             return ErrorCode.INVALID_GROUP_ID
         if not self.is_active:

@@ -30,14 +30,16 @@ class Sign(Enum):
 
 
 class Presence:
-    """Thread-safe without the group's lock, for which an event loop must not wait.
+    """The signs of life of one member: its requests, and whether its connections are open.
+
+    Thread-safe without the group's lock, for which an event loop must not wait.
 
     It watches the connection of the member's latest request, and the newest with a join, sync or heartbeat. The peer
     must have closed both, because a commit can come from a producer that ends before its consumer.
     """
 
     def __init__(self, clock: Clock, timer: Timer, grace_ms: int, check: Callable[[], None]) -> None:
-        """`check` runs on the timer's thread when the grace may be over."""
+        """Create a presence that runs `check` on the timer's thread when the grace may be over."""
         self._now_ms = clock.monotonic_ms
         self._timer = timer
         self._grace_ms = grace_ms
@@ -52,7 +54,7 @@ class Presence:
         self._close_before_join_ms: int | None = None
 
     def note(self, sign: Sign, connection: ConnectionInfo, interval_ms: int | None) -> None:
-        """A request has come. `interval_ms` is the heartbeat interval, if the coordinator chooses it."""
+        """Record a request of the member. `interval_ms` is the heartbeat interval, if the coordinator chooses it."""
         with self._lock:
             self._heard_ms = self._now_ms()
             own = self._connections[0] if self._connections else connection
@@ -67,7 +69,10 @@ class Presence:
         self.review()  # the connection may have closed before it was watched
 
     def _measure(self, sign: Sign) -> None:
-        """Some clients send a heartbeat right after a sync, so that gap serves only as a first estimate."""
+        """Record the gap since the previous heartbeat, to estimate the member's heartbeat interval.
+
+        Some clients send a heartbeat right after a sync, so that gap serves only as a first estimate.
+        """
         previous, previous_ms = self._previous
         self._previous = sign, self._heard_ms
         if sign is Sign.HEARTBEAT and (previous is Sign.HEARTBEAT or (previous is Sign.SYNC and not self._gaps_ms)):
@@ -83,12 +88,12 @@ class Presence:
                 each.on_hang_up.pop(self, None)
 
     def end(self) -> None:
-        """The member has gone, although its connections may stay."""
+        """Stop watching the connections of a member that has gone."""
         with self._lock:
             self._watch()
 
     def note_newcomer(self) -> None:
-        """Another member has joined. The caller holds the group's lock."""
+        """Record that another member has joined. The caller holds the group's lock."""
         if (closed_ms := self._closed_ms()) != self._close_before_join_ms:
             self._close_before_join_ms = closed_ms
             self.review()

@@ -8,7 +8,10 @@ from odradek.broker.coordinators.share.persister import ShareKey
 
 
 class Cluster(Protocol):
-    """Thread-safe. Only the methods that say so may block."""
+    """The cluster's topics and leaders, as the share coordinator and the persister see them.
+
+    Thread-safe. Only the methods that say so may block.
+    """
 
     @property
     def state_partitions(self) -> int | None:

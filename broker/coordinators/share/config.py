@@ -9,7 +9,7 @@ if TYPE_CHECKING:
 
 
 class ShareCoordinatorConfig(NamedTuple):
-    """The defaults are Kafka's."""
+    """The share coordinator's settings, with Kafka's defaults."""
 
     updates_per_snapshot: int = 500
     write_timeout_ms: int = 5_000

@@ -36,7 +36,7 @@ RELOAD_DELAY_MS = 10_000
 
 
 class ShareCoordinatorMetrics:
-    """Registered when a broker first leads a partition of the state topic."""
+    """The share coordinator's metrics. They are registered when a broker first leads a partition of the state topic."""
 
     def __init__(self, metrics: Metrics, active_partitions: Callable[[], int]) -> None:
         self._metrics = metrics
@@ -116,7 +116,10 @@ class ShareCoordinator:
         *,
         needs_topic: bool = True,
     ) -> None:
-        """`fault` is what is wrong with the arguments; `on_done` gets the operation's result or an ApiError."""
+        """Run an operation on the key's shard, and call back when its record is replicated.
+
+        `fault` is what is wrong with the arguments; `on_done` gets the operation's result or an ApiError.
+        """
         try:
             partition, shard = self._shard_of(key)
             fault = _negative("partition id", key.partition) or fault
@@ -197,7 +200,7 @@ class ShareCoordinator:
             self._close(partition, shard)
 
     def _close(self, partition: int, shard: Shard) -> None:
-        """Once this returns, the shard appends nothing, so a load sees all of its records."""
+        """Close a shard. Once this returns, it appends nothing, so a load sees all of its records."""
         with shard.lock:
             shard.is_open = False
         self._metrics.unloaded(partition)
@@ -272,7 +275,10 @@ class ShareCoordinator:
             self._maintain(partition, shard, Shard.delete, [key for key in keys if key.topic_id in deleted])
 
     def _maintain(self, partition: int, shard: Shard, operation: Callable[..., object], keys: list[ShareKey]) -> None:
-        """Takes the lock for one key at a time, so that writes are not held up."""
+        """Run a maintenance operation for each key, and stop at the first error.
+
+        It takes the lock for one key at a time, so that writes are not held up.
+        """
         try:
             for key in keys:
                 self._apply(partition, shard, partial(operation, key=key))

@@ -59,7 +59,7 @@ J = TypeVar("J", bound=Job)
 
 
 class Outbox(Generic[J]):
-    """Thread-safe. No callback runs under its lock."""
+    """Queues jobs for other brokers, and retries them. Thread-safe. No callback runs under its lock."""
 
     def __init__(
         self,
@@ -69,7 +69,10 @@ class Outbox(Generic[J]):
         scheduler: Scheduler,
         clock: Clock,
     ) -> None:
-        """`attempt` runs on the scheduler for each retry; `deliver` on a broker's thread, with all of its queue."""
+        """Create an empty outbox.
+
+        `attempt` runs on the scheduler for each retry; `deliver` on a broker's thread, with all of its queue.
+        """
         self._attempt = attempt
         self._deliver = deliver
         self._senders = make_senders(self._step)

@@ -53,7 +53,7 @@ class _Operation(Job):
 
 
 class RoutingPersister:
-    """See `Persister`."""
+    """A `Persister` that routes each operation to the key's share coordinator, on this broker or another."""
 
     def __init__(
         self,

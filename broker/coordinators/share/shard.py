@@ -62,7 +62,10 @@ class Entry(NamedTuple):
 
 
 class Shard:
-    """Not thread-safe: callers hold `lock`. Operations raise ApiError, and change nothing then."""
+    """The share partitions of one partition of `__share_group_state`.
+
+    Not thread-safe: callers hold `lock`. Operations raise ApiError, and change nothing then.
+    """
 
     def __init__(self, log: StateLog, config: ShareCoordinatorConfig, clock: Clock) -> None:
         self.lock = TracedLock()
@@ -125,7 +128,10 @@ class Shard:
         return None, self._store_snapshot(key, state)
 
     def read(self, key: ShareKey, leader_epoch: int) -> tuple[StoredState, int]:
-        """Always appends, also for a known epoch: a deposed coordinator cannot replicate, so no stale state is read."""
+        """Store the leader epoch of a key, and return its state with the offset of the new record.
+
+        It appends also for a known epoch: a deposed coordinator cannot replicate, so no stale state is read.
+        """
         entry = self._entry_for_leader(key, leader_epoch, "Read")
         state = entry.state
         update = Update(state.snapshot_epoch, leader_epoch, state.start_offset, state.complete_count, ())
@@ -151,7 +157,10 @@ class Shard:
         return StateSummary(state.state_epoch, state.leader_epoch, state.start_offset, state.complete_count), offset
 
     def delete(self, key: ShareKey) -> tuple[None, int]:
-        """Appends also for an unknown key, which a deposed coordinator's successor may know."""
+        """Append a tombstone for the key, and forget its state.
+
+        It appends also for an unknown key, which a deposed coordinator's successor may know.
+        """
         offset = self._append(key, None)
         self._replay(key, None, offset)
         return None, offset

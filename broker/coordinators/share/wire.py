@@ -17,7 +17,10 @@ Fields = dict[str, Any]
 
 
 class StateApi(NamedTuple):
-    """All five list partitions by topic for one group, and differ in the fields of a partition."""
+    """The wire format of one share state API.
+
+    All five list partitions by topic for one group, and differ in the fields of a partition.
+    """
 
     method: str
     """The name of the `Persister` method."""

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class TransactionConfig:
-    """Defaults are Kafka's."""
+    """The transaction coordinator's settings, with Kafka's defaults."""
 
     max_timeout_ms: int = 900_000
     id_expiration_ms: int = 604_800_000

@@ -163,7 +163,10 @@ class TransactionCoordinator:
         self.on_load(partition)
 
     def on_resignation(self, partition: int, epoch: int | None) -> None:
-        """This broker leads the partition no longer (None: it has no replica any more)."""
+        """Unload a state partition that this broker no longer leads, and drop its queued markers.
+
+        `epoch` is None if the broker no longer has a replica.
+        """
         if self.store.unload(partition, epoch):
             self.markers.drop_partition(partition)
             logger.info("unloaded %s-%d", TRANSACTION_TOPIC, partition)
@@ -391,12 +394,18 @@ class TransactionCoordinator:
         self._change(transactional_id, prepare, store, without_decision)
 
     def _prepare_end_with_bump(self, metadata: TransactionMetadata, commit: bool) -> Transition:
-        """Raises ApiError if a new producer id is needed and none is at hand; nothing is pending then."""
+        """Prepare the decision of a version 2 transaction, with a new producer id if the epochs are used up.
+
+        Raises ApiError if a new producer id is needed and none is at hand; nothing is pending then.
+        """
         next_id = self._producer_ids.next_id() if is_epoch_exhausted(metadata.producer_epoch) else NO_PRODUCER_ID
         return metadata.prepare_end_with_bump(commit, next_id, self._clock.wall_ms())
 
     def _prepare_fence(self, metadata: TransactionMetadata) -> Transition:
-        """What `_abort_fenced` takes. An abort of version 2 is a fence by itself, for producers of any version."""
+        """Prepare the transition that fences the producer of an open transaction, for `_abort_fenced`.
+
+        An abort of version 2 is a fence by itself, for producers of any version.
+        """
         if self.store.allows_version_2(metadata):
             return self._prepare_end_with_bump(metadata, commit=False)
         return metadata.prepare_fence()
@@ -510,7 +519,7 @@ def _check_idle(metadata: TransactionMetadata) -> None:
 
 
 def _partitions_open_to(metadata: TransactionMetadata, producer: ExpectedProducer) -> set[TopicPartition]:
-    """Those to which the producer may write. Raises ApiError."""
+    """The partitions of the transaction, to which the producer may write. Raises ApiError."""
     _check_producer(metadata, producer)
     if metadata.state in PREPARED:
         raise ApiError(ErrorCode.CONCURRENT_TRANSACTIONS)

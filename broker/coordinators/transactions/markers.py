@@ -83,7 +83,10 @@ class PendingMarkers:
     producer_epoch: int = field(init=False)
 
     def __post_init__(self) -> None:
-        """Markers carry the producer of the decision; `complete` may have the next producer id already."""
+        """Copy the producer id and epoch for the markers.
+
+        Markers carry the producer of the decision; `complete` may have the next producer id already.
+        """
         with self.metadata.lock:
             self.producer_id, self.producer_epoch = self.metadata.producer_id, self.metadata.producer_epoch
 
@@ -286,7 +289,10 @@ class MarkerManager:
             self._finish(pending)
 
     def _finish(self, pending: PendingMarkers) -> None:
-        """The write may hang, and this thread may serve the transactions of other log directories too."""
+        """Store the Complete record of a transaction, on the scheduler if the broker has several disks.
+
+        The write may hang, and this thread may serve the transactions of other log directories too.
+        """
         if self._has_several_disks():
             self._scheduler.schedule_once("complete-transaction", partial(self._store_completion, pending))
         else:

@@ -16,12 +16,18 @@ from odradek.timer.scheduler import Scheduler
 
 
 class PartitionAdder:
-    """Thread-safe. At most one retry is scheduled for each request that waits."""
+    """Adds partitions to a producer's transaction, and retries after CONCURRENT_TRANSACTIONS.
+
+    Thread-safe. At most one retry is scheduled for each request that waits.
+    """
 
     def __init__(
         self, ask: Ask, scheduler: Scheduler, clock: Clock, config: TransactionConfig, *, is_eager: bool = False
     ) -> None:
-        """One that `is_eager` waits for a quarter of the time so far, if that is less than the backoff."""
+        """Create an adder.
+
+        One that `is_eager` waits for a quarter of the time so far, if that is less than the backoff.
+        """
         self._is_eager = is_eager
         self._ask = ask
         self._scheduler = scheduler

@@ -49,7 +49,7 @@ class BlockSource(Protocol):
 
 
 class ProducerIdManager:
-    """Thread-safe."""
+    """Hands out producer ids from the blocks of a `BlockSource`. Thread-safe."""
 
     def __init__(self, source: BlockSource, scheduler: Scheduler, clock: Clock) -> None:
         self._source = source

@@ -72,7 +72,10 @@ def _decode_key(key: bytes) -> str:
 
 
 def decode_metadata(key: bytes, value: bytes) -> TransactionMetadata:
-    """A load decodes up to millions of ids, so it reads rows."""
+    """Decode a record into the metadata of its transactional id.
+
+    A load decodes up to millions of ids, so it reads rows.
+    """
     transactional_id = _decode_key(key)
     producer_id, epoch, timeout_ms, status, topics, updated, started, previous, next_id, transaction_version = (
         TransactionLogValue.row_of_versioned(value)

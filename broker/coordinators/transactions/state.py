@@ -241,11 +241,11 @@ class TransactionMetadata:
 
     @property
     def _bumped_epoch(self) -> int:
-        """A fence of the earlier protocol may have taken the last epoch already."""
+        """The next producer epoch, at most `MAX_EPOCH`: a fence of the earlier protocol may have taken the last one."""
         return min(self.producer_epoch + 1, MAX_EPOCH)
 
     def prepare_complete(self, now: int) -> Transition:
-        """All markers are written: CompleteCommit or CompleteAbort."""
+        """Prepare the transition to CompleteCommit or CompleteAbort, once all markers are written."""
         commit = self.state is TransactionState.PREPARE_COMMIT
         self.failed_epoch_fence = False
         producer_id, producer_epoch = _following_producer(self)
@@ -259,7 +259,7 @@ class TransactionMetadata:
         )
 
     def prepare_dead(self) -> Transition:
-        """The id has been unused for too long and will be forgotten."""
+        """Prepare the transition to Dead, for an id that has been unused for too long."""
         return self._prepare(TransactionState.DEAD, partitions=frozenset(), now=self.last_update_timestamp)
 
     def _prepare(
@@ -338,7 +338,7 @@ class TransactionMetadata:
         self.pending_state = None
 
     def give_up(self, state: TransactionState) -> None:
-        """The change to this state could not be stored; nothing is pending any more, unless it is another by now."""
+        """Clear the pending state after a change to `state` could not be stored, unless another is pending by now."""
         if self.pending_state is state:
             self.pending_state = None
 

@@ -84,7 +84,10 @@ class TransactionStateManager:
     # --- ownership ---
 
     def begin_load(self, partition: int, epoch: int) -> bool:
-        """From here on requests for the partition see COORDINATOR_LOAD_IN_PROGRESS; False for an older epoch."""
+        """Mark the partition as loading, so that requests get COORDINATOR_LOAD_IN_PROGRESS.
+
+        False for an older epoch.
+        """
         owned = self.ownership.get(partition)
         has_begun = self.ownership.begin_load(partition, epoch)
         if has_begun and owned is not None:
@@ -209,7 +212,10 @@ class TransactionStateManager:
     def in_states(
         self, states: Container[TransactionState], unused_since_ms: int = MAX_INT64
     ) -> list[tuple[int, TransactionMetadata]]:
-        """Some of `all_ids`. Lock-free: the caller checks each again under its lock."""
+        """Those of `all_ids` that are in one of `states`, and were not updated after `unused_since_ms`.
+
+        It takes no lock of an id, so the caller checks each again under its lock.
+        """
         with self.ownership.lock:
             copies = [(owned.epoch, list(owned.loaded.values())) for owned in self.ownership.all()]
         return [

@@ -29,7 +29,10 @@ _MOST_SKIPPED_BLOCKS: Final = 2**20
 
 
 def skip_used_ids(zk: ZkClient, broker_id: int, logs: Sequence[PartitionLog], clock: Clock, chance: Chance) -> None:
-    """Call before each registration of the broker. Raises `ZkError`."""
+    """Move the next block of producer ids past the ids in these logs, and past a floor that follows the clock.
+
+    Call before each registration of the broker. Raises `ZkError`.
+    """
     if not logs and not zk.topic_names():
         return  # a new cluster begins at 0
     known = (each for log in logs for each in log.producers.scan(lambda entry: entry.producer_id, log.lock))

@@ -154,7 +154,7 @@ class TransactionVerifier:
         question.answer(error)
 
     def _count(self, asked_ms: int, failures: int) -> None:
-        """One question is about to be answered, for so many partitions with an error."""
+        """Record in the metrics how long a question took, and how many of its partitions failed."""
         self._times.update(self._clock.monotonic_ms() - asked_ms)
         self._failures.mark(failures)
 

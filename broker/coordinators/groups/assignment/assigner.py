@@ -38,7 +38,10 @@ class Job(NamedTuple, Generic[E]):
 
 
 class Assigner(Generic[E]):
-    """Thread-safe. Without a scheduler nothing is offloaded."""
+    """Computes the target assignments of groups, at once or on the scheduler.
+
+    Thread-safe. Without a scheduler nothing is offloaded.
+    """
 
     def __init__(
         self,
@@ -77,7 +80,10 @@ class Assigner(Generic[E]):
             scheduler.schedule_once("group-assignment", partial(self._assign, group), wait_ms)
 
     def _assign(self, group: E) -> None:
-        """If this fails, or the group has a later epoch by now, the next heartbeat schedules another."""
+        """Compute and write the group's target assignment. The computation holds no lock.
+
+        If this fails, or the group has a later epoch by now, the next heartbeat schedules another.
+        """
         try:
             with group.lock:
                 epoch = group.epoch

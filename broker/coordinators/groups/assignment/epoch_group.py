@@ -141,19 +141,19 @@ class MemberTimers:
         self._purgatory = purgatory
 
     def start_session(self, group: E, member_id: str, timeout_ms: int, expired: Expired[E]) -> None:
-        """The member is alive now: (re)start its session."""
+        """Start or restart the member's session timer."""
         self._start(group, member_id, group.sessions, timeout_ms, expired)
 
     def start_deadline(self, group: E, member_id: str, timeout_ms: int, expired: Expired[E]) -> None:
-        """The member was told to do something."""
+        """Start the timer within which the member must do what it was told."""
         self._start(group, member_id, group.deadlines, timeout_ms, expired)
 
     def end_deadline(self, group: EpochGroup, member_id: str) -> None:
-        """The member did it."""
+        """Cancel the member's deadline."""
         self._end(group, member_id, group.deadlines)
 
     def end(self, group: EpochGroup, member_id: str) -> None:
-        """The member is gone."""
+        """Cancel the member's session timer and its deadline."""
         self._end(group, member_id, group.sessions)
         self._end(group, member_id, group.deadlines)
 

@@ -40,7 +40,7 @@ class NoTopics:
 
 
 def metadata_of(cluster: ClusterTopics, names: Iterable[str]) -> dict[str, TopicMetadata]:
-    """Those of the topics that exist and have an id."""
+    """The id and partition count of each named topic that exists and has an id."""
     found = {}
     for name in names:
         partitions = cluster.topics.get(name)

@@ -110,5 +110,5 @@ class TopicPartitions(Protocol):
 
 
 def from_topics(topics: Iterable[TopicPartitions]) -> Partitions:
-    """The other way round."""
+    """The set of partitions in a list of topics, as records and requests give it."""
     return frozenset(TopicIdPartition(topic.topic_id, number) for topic in topics for number in topic.partitions)

@@ -36,7 +36,10 @@ _COMMITS_COUNT = (GroupState.STABLE, GroupState.PREPARING_REBALANCE)
 
 
 class ClassicGroupCoordinator:
-    """Requests are those of groups that this broker coordinates. Thread-safe: work on a group is under its lock."""
+    """Serves the requests of the classic groups that this broker coordinates.
+
+    Thread-safe: work on a group is under its lock.
+    """
 
     def __init__(
         self,
@@ -55,7 +58,7 @@ class ClassicGroupCoordinator:
     # --- life ---
 
     def on_loaded(self, group: ClassicGroup) -> None:
-        """All members get a full session; a group that is larger than allowed by now rebalances."""
+        """Start a full session for each member of a loaded group, and rebalance it if it exceeds `group.max.size`."""
         with group.lock:
             if group.is_in(GroupState.EMPTY, GroupState.DEAD):
                 return
@@ -67,12 +70,12 @@ class ClassicGroupCoordinator:
                 )
 
     def on_unloaded(self, group: ClassicGroup) -> None:
-        """Whoever waits is told to look for the new coordinator."""
+        """End an unloaded group, and answer its waiting members with NOT_COORDINATOR."""
         with group.lock:
             self._rebalancer.fire(group, Event.DISMISSED, Occasion(error=ErrorCode.NOT_COORDINATOR))
 
     def on_commit(self, group: ClassicGroup, member_id: str) -> None:
-        """A commit of a member is as good as a heartbeat; called under the group's lock."""
+        """Extend the session of a member that has committed offsets. Called under the group's lock."""
         if group.is_in(*_COMMITS_COUNT):
             member = group.members.get(member_id)
             if member is not None:
@@ -144,7 +147,7 @@ class ClassicGroupCoordinator:
         self._writer.store_group(group.group_id, value, stored)
 
     def heartbeat(self, request: HeartbeatRequest) -> ErrorCode:
-        """The member is alive; tells whether it must join again."""
+        """Restart the member's session. Returns REBALANCE_IN_PROGRESS if it must join again."""
         group = self._owned.find_as(request.group_id, ClassicGroup)
         if group is None:
             return ErrorCode.UNKNOWN_MEMBER_ID

@@ -33,7 +33,7 @@ NO_GROUP = GroupDescription(ErrorCode.NONE, GroupState.DEAD.value)
 
 
 def describe(group: ClassicGroup) -> GroupDescription:
-    """Metadata is shown of a stable group only. Called under the group's lock."""
+    """Describe a group, with its members' metadata only if it is stable. Called under the group's lock."""
     stable = group.is_in(GroupState.STABLE)
     protocol = group.protocol_name if stable else None
     members = tuple(

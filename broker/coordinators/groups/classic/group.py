@@ -105,7 +105,7 @@ class ClassicGroup(GroupBase):
         self.take(Event.REMOVED)
 
     def record_keys(self) -> list[bytes]:
-        """None before the first generation ended: only then a record is written."""
+        """The key of the group's record. There is none until the first generation has ended and a record is written."""
         return [keys.classic_group(self.group_id)] if self.generation_id > 0 else []
 
     @property
@@ -210,7 +210,7 @@ class ClassicGroup(GroupBase):
                 del self._supported[name]
 
     def member_error(self, member_id: str, group_instance_id: str | None) -> ErrorCode:
-        """Whether the sender of a request is the member that it says it is."""
+        """The error for a sender that is not the member that it claims to be, or NONE."""
         if group_instance_id is not None:
             known = self.static_members.get(group_instance_id)
             if known is None:
@@ -220,7 +220,7 @@ class ClassicGroup(GroupBase):
         return ErrorCode.NONE if member_id in self.members else ErrorCode.UNKNOWN_MEMBER_ID
 
     def request_error(self, member_id: str, group_instance_id: str | None, generation_id: int) -> ErrorCode:
-        """Whether the sender is a member, and of this generation."""
+        """The error for a dead group, or a sender that is not a member of this generation; otherwise NONE."""
         if self._state is GroupState.DEAD:
             return ErrorCode.COORDINATOR_NOT_AVAILABLE
         error = self.member_error(member_id, group_instance_id)
@@ -249,8 +249,10 @@ class ClassicGroup(GroupBase):
         return ErrorCode.NONE
 
     def expired_offsets(self, now_ms: int, retention_ms: int) -> list[TopicPartition]:
-        """An empty group's offsets age from when it became empty (from their commit if that is unknown), those of a
-        simple consumer from their commit. A running consumer group loses only those of topics that no member reads.
+        """The partitions whose offsets have expired.
+
+        An empty group's offsets age from when it became empty (from their commit if that is unknown), those of a simple
+        consumer from their commit. A running consumer group loses only those of topics that no member reads.
         """
         offsets = self.offsets
         if self.protocol_type is None:
@@ -358,7 +360,7 @@ class ClassicGroup(GroupBase):
         return topics
 
     def is_subscribed_to(self, topic: str) -> bool:
-        """An unknown subscription counts as one to every topic."""
+        """Whether a member subscribes to the topic. True for every topic if the subscriptions are unknown."""
         return self.subscribed_topics is None or topic in self.subscribed_topics
 
     def __iter__(self) -> Iterator[Member]:

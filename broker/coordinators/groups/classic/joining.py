@@ -41,7 +41,10 @@ class Joining:
         self._new_id = new_id
 
     def join_group(self, request: JoinRequest, callback: JoinCallback) -> None:
-        """The request of somebody whose group this broker coordinates, and whose timeout is allowed."""
+        """Handle a JoinGroup, and create the group for a new member if it does not exist.
+
+        The caller has checked that this broker coordinates the group, and that the session timeout is allowed.
+        """
         group = self._owned.find_as(request.group_id, ClassicGroup)
         if group is None:
             if request.member_id:
@@ -161,7 +164,10 @@ class Joining:
         request: JoinRequest,
         callback: JoinCallback,
     ) -> None:
-        """A static member is back under a new id; where its protocols elect the same, nobody else notices (KIP-345)."""
+        """Give a returning static member its new id (KIP-345).
+
+        A stable group does not rebalance if it still elects the same protocol.
+        """
         before, old_leader = copy(group.members[old_id]), group.leader_id or ""
         member = group.replace_static_member(instance_id, old_id, new_id)
         logger.info("static member %s of group %s: %s replaces %s", instance_id, group.group_id, new_id, old_id)
@@ -196,7 +202,10 @@ class Joining:
     def _undo_replacement(
         self, group: ClassicGroup, member: Member, before: Member, old_leader: str, error: ErrorCode
     ) -> None:
-        """`before` is a copy of the member under its old id."""
+        """Give a static member its old id back, and answer its join with `error`.
+
+        `before` is a copy of the member under its old id.
+        """
         callback = member.join_callback
         if group.members.get(member.member_id) is not member or callback is None:
             return

@@ -17,25 +17,25 @@ from odradek.timer.purgatory import DelayedOperation
 
 
 class Phases(Protocol):
-    """What the operations ask and tell; `Rebalancer` is it."""
+    """The calls that the delayed operations make. `Rebalancer` implements them."""
 
     def complete_join(self, group: ClassicGroup) -> None:
-        """The join phase is over."""
+        """End the join phase."""
 
     def wait_longer(self, group: ClassicGroup, waited_ms: int, remaining_ms: int) -> None:
-        """The initial delay is over, and somebody new came."""
+        """Begin another initial delay, because a new member came during the last one."""
 
     def is_sync_over(self, group: ClassicGroup, generation_id: int) -> bool:
         """Whether all members of the generation have sent SyncGroup, or it is over."""
 
     def expire_sync(self, group: ClassicGroup, generation_id: int) -> None:
-        """The time for SyncGroup is over."""
+        """Drop the members whose SyncGroup did not come in time."""
 
     def is_session_over(self, group: ClassicGroup, operation: DelayedHeartbeat) -> bool:
         """Whether the operation has nothing left to watch."""
 
     def expire_session(self, group: ClassicGroup, operation: DelayedHeartbeat) -> None:
-        """A session's time is up."""
+        """Handle a session that has timed out."""
 
 
 def join_key(group_id: str) -> str:

@@ -144,7 +144,7 @@ class Rebalancer:
     # --- the join phase: its operations ---
 
     def wait_longer(self, group: ClassicGroup, waited_ms: int, remaining_ms: int) -> None:
-        """One more initial delay, because new members keep coming."""
+        """Begin another initial delay, because new members keep coming."""
         if not group.is_dead:
             self.fire(group, Event.MORE_MEMBERS, Occasion(waited_ms=waited_ms, remaining_ms=remaining_ms))
 
@@ -181,7 +181,7 @@ class Rebalancer:
     # --- the sync phase ---
 
     def received_sync(self, group: ClassicGroup, member_id: str) -> None:
-        """The member's SyncGroup of this generation has come."""
+        """Note that the member's SyncGroup of this generation has arrived."""
         group.pending_sync.discard(member_id)
         self._rebalances.check_and_complete(sync_key(group.group_id))
 
@@ -256,7 +256,7 @@ class Rebalancer:
     # --- sessions ---
 
     def restart_session(self, group: ClassicGroup, member: Member) -> None:
-        """The member is alive now: its session runs from here."""
+        """Restart the member's session timer from now."""
         self._watch(group, member, member.session_timeout_ms)
 
     def extend_session(self, group: ClassicGroup, member: Member) -> None:
@@ -268,7 +268,7 @@ class Rebalancer:
             member.extended_to_ms = group.monotonic_ms() + member.session_timeout_ms
 
     def start_new_member_session(self, group: ClassicGroup, member: Member) -> None:
-        """A member that waits for its first join answer may do so for 5 minutes."""
+        """Start the session of a member that waits for its first join response. It lasts 5 minutes."""
         self._watch(group, member, NEW_MEMBER_JOIN_TIMEOUT_MS)
 
     def start_pending_session(self, group: ClassicGroup, member_id: str, timeout_ms: int) -> None:
@@ -276,7 +276,7 @@ class Rebalancer:
         self._heartbeats.try_complete_else_watch(operation, ((group.group_id, member_id),))
 
     def end_session(self, group: ClassicGroup, member: Member) -> None:
-        """The member is gone from the group: its timer goes too."""
+        """Cancel the session timer of a member that has left the group."""
         member.heartbeat = None
         self._heartbeats.check_and_complete((group.group_id, member.member_id))
 
@@ -304,7 +304,7 @@ class Rebalancer:
         return member is None or member.heartbeat is not operation
 
     def expire_session(self, group: ClassicGroup, operation: DelayedHeartbeat) -> None:
-        """A session's time is up; a member that waits for an answer of ours counts as alive."""
+        """Remove the member whose session has timed out, unless it was extended or the member waits for a response."""
         with group.lock:
             if self.is_session_over(group, operation):
                 return

@@ -81,8 +81,6 @@ class SyncResult(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class HeartbeatRequest:
-    """Heartbeat."""
-
     group_id: str
     generation_id: int
     member_id: str

@@ -55,7 +55,7 @@ class Event(Enum):
 
 
 class Effect(Enum):
-    """What is done about it; the methods of `Rebalancer` with these names."""
+    """The action of a transition. Each is named after the method of `Rebalancer` that performs it."""
 
     NOTHING = auto()
     AWAIT_FIRST_JOINS = auto()

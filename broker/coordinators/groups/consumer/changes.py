@@ -290,7 +290,7 @@ _DECODERS: dict[int, Callable[[str, bytes], Change]] = {
 
 
 class Update(GroupUpdate[ConsumerGroup]):
-    """Its batch also deletes the record of the classic group that the group was."""
+    """One atomic change of a consumer group. If it was a classic group, the batch also deletes that group's record."""
 
     def _same_epoch(self) -> Change:
         return SetEpoch(self.group.epoch)

@@ -113,7 +113,7 @@ class ClassicMembers:
         return known is not None and group.members[known].classic is None
 
     def _require_supported(self, group: ConsumerGroup, request: JoinRequest) -> None:
-        """All classic members must have a protocol in common with the newcomer."""
+        """Raise INCONSISTENT_GROUP_PROTOCOL unless the joining member shares a protocol with all classic members."""
         names = {name for name, _ in request.protocols}
         if request.protocol_type == CONSUMER_PROTOCOL_TYPE and names:
             for member in group.members.values():
@@ -221,7 +221,7 @@ class ClassicMembers:
     def _require(
         self, group: ConsumerGroup, member_id: str, instance_id: str | None, generation_id: int
     ) -> ClassicProtocols:
-        """The member must be there, speak the classic protocol, and be at the generation."""
+        """The classic protocols of a member. Raises ApiError unless it is a classic member at this generation."""
         self._require_member(group, member_id, instance_id)
         classic = group.members[member_id].classic
         if classic is None:

@@ -40,7 +40,10 @@ class MigrationPolicy(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ConsumerGroupConfig:
-    """Defaults are Kafka's. The first of `assignors` is for groups whose members name none."""
+    """The settings of the consumer protocol, with Kafka's defaults.
+
+    The first of `assignors` is for groups whose members name none.
+    """
 
     is_enabled: bool = False
     session_timeout_ms: int = 45_000
@@ -67,7 +70,10 @@ class ConsumerGroupConfig:
 
     @classmethod
     def from_kafka_config(cls, config: KafkaConfig, has_kafka4: Callable[[], bool] = never) -> ConsumerGroupConfig:
-        """Raises ConfigError where values do not fit together, or name an assignor that is not there."""
+        """Read the settings from the broker's config.
+
+        Raises ConfigError for conflicting values or an unknown assignor.
+        """
         try:
             assignors = configured(list(config["group.consumer.assignors"]))
         except ValueError as error:
@@ -108,7 +114,7 @@ class GroupOverrides:
         self._by_group: dict[str, dict[str, int]] = {}
 
     def on_change(self, group_id: str, overrides: Mapping[str, str]) -> None:
-        """All overrides of a group; what cannot be read is logged, and does not apply."""
+        """Replace all overrides of a group. An invalid value is logged and ignored."""
         values: dict[str, int] = {}
         for name, text in overrides.items():
             try:

@@ -46,7 +46,10 @@ _DID_NOT_REVOKE = "did not revoke its partitions in time"
 
 
 class ConsumerGroupCoordinator:
-    """Thread-safe: all work on a group is done under its lock. Errors that need no write are raised as ApiError."""
+    """Serves the groups of the consumer protocol.
+
+    Thread-safe: all work on a group is done under its lock. Errors that need no write are raised as ApiError.
+    """
 
     def __init__(
         self,
@@ -75,19 +78,19 @@ class ConsumerGroupCoordinator:
     # --- life ---
 
     def on_loaded(self, group: ConsumerGroup) -> None:
-        """All members get a full session, and those that give partitions up all their time for it."""
+        """Start a full session for each member of a loaded group, and a deadline for those that revoke partitions."""
         with group.lock:
             self._watch_all(group)
 
     def on_unloaded(self, group: ConsumerGroup) -> None:
-        """The group is another coordinator's, or gone."""
+        """Mark an unloaded group dead, and cancel its members' timers."""
         with group.lock:
             group.die()
             for member_id in group.members:
                 self.timers.end(group, member_id)
 
     def on_commit(self, group: ConsumerGroup, member_id: str) -> None:
-        """A commit says nothing about a member: only heartbeats keep its session."""
+        """Do nothing: in this protocol, only heartbeats extend a member's session."""
 
     # --- heartbeats ---
 
@@ -112,7 +115,10 @@ class ConsumerGroupCoordinator:
                 self._heartbeat(Update(group), request, callback)
 
     def _upgrade(self, request: HeartbeatRequest, callback: HeartbeatCallback) -> None:
-        """The first member of the consumer protocol comes to a classic group with members."""
+        """Convert a classic group with members for its first consumer-protocol member, and handle that heartbeat.
+
+        Raises ApiError if the group cannot be converted.
+        """
         classic = self._owned.find_as(request.group_id, ClassicGroup) if request.epoch == 0 else None
         if classic is not None:
             with classic.lock:
@@ -151,7 +157,7 @@ class ConsumerGroupCoordinator:
         self.write(update, _answer(callback, result))
 
     def require_room(self, group: ConsumerGroup | ClassicGroup, member_id: str, instance_id: str | None) -> None:
-        """Raises GROUP_MAX_SIZE_REACHED, except for a member or an instance that already has a place."""
+        """Raise GROUP_MAX_SIZE_REACHED if the group is full, unless the member or its instance is already in it."""
         limit = self.config.max_size
         if len(group.members) >= limit and member_id not in group.members and instance_id not in group.static_members:
             raise ApiError(
@@ -216,7 +222,7 @@ class ConsumerGroupCoordinator:
 
     @staticmethod
     def _revoke_unsubscribed(update: Update, member_id: str, owned: Partitions | None) -> None:
-        """A member that is still giving partitions up also gives up those of topics that it no longer wants."""
+        """Add the partitions of topics that a member no longer subscribes to, to those that it is still revoking."""
         group = update.group
         current = group.current(member_id)
         if not current.is_revoking(owned):
@@ -256,7 +262,7 @@ class ConsumerGroupCoordinator:
         return after
 
     def describe(self, group_id: str) -> ConsumerGroupDescription:
-        """Raises ApiError(GROUP_ID_NOT_FOUND) for any other group."""
+        """Describe a consumer group. Raises ApiError(GROUP_ID_NOT_FOUND) for any other group."""
         group = self._owned.find_as(group_id, ConsumerGroup)
         if group is not None:
             with group.lock:
@@ -276,7 +282,7 @@ class ConsumerGroupCoordinator:
             self.remove(group, [member_id], "leaves", result)
 
     def _leave_for_a_while(self, group: ConsumerGroup, member_id: str, done: Done) -> None:
-        """The partitions stay reserved until the session ends."""
+        """Record that a static member has left temporarily. Its partitions stay reserved until its session ends."""
         update = Update(group)
         current = group.current(member_id)
         since = dict.fromkeys(current.assigned, 0)
@@ -305,14 +311,16 @@ class ConsumerGroupCoordinator:
         return self._migration.allows_downgrade(group)
 
     def downgrade_replaced(self, group: ConsumerGroup, generation_id: int | None = None) -> None:
-        """The group speaks the classic protocol again if the static member that was just replaced was the last that
-        did not; called under the group's lock."""
+        """Convert the group to a classic one if the static member just replaced was its last consumer-protocol member.
+
+        Called under the group's lock.
+        """
         self._migration.downgrade(group, self.timers.end, is_replaced=True, generation_id=generation_id)
 
     # --- timers ---
 
     def restart_session(self, group: ConsumerGroup, member_id: str) -> None:
-        """The member is alive now. One that speaks the classic protocol has a session timeout of its own."""
+        """Restart the member's session timer. A member of the classic protocol has a session timeout of its own."""
         classic = group.members[member_id].classic
         if classic is None:
             timeout_ms = self.overrides.session_timeout_ms(group.group_id)
@@ -324,7 +332,7 @@ class ConsumerGroupCoordinator:
         self._fence(group, member_id, "missed its heartbeats")
 
     def start_deadline(self, group: ConsumerGroup, member_id: str, failure: str) -> None:
-        """The member is removed unless the deadline ends before its rebalance timeout; `failure` is for the log."""
+        """Start a timer that removes the member after its rebalance timeout. `failure` is the reason to log."""
         timeout_ms = group.members[member_id].rebalance_timeout_ms
         self.timers.start_deadline(group, member_id, timeout_ms, partial(self._fence, reason=failure))
 

@@ -29,7 +29,7 @@ class ConsumerGroupDescription(NamedTuple):
 
 
 def describe(group: ConsumerGroup, default_assignor: str) -> ConsumerGroupDescription:
-    """Called under the group's lock."""
+    """Describe a consumer group and its members. Called under the group's lock."""
     members = []
     for member_id, subscription in group.members.items():
         current = group.current(member_id)

@@ -23,7 +23,10 @@ class EmbeddedSubscription(NamedTuple):
 
 
 def decode_subscription(metadata: bytes, cluster: ClusterTopics) -> EmbeddedSubscription:
-    """A later version is read as the last that is known, of which it is an extension. Raises ProtocolError."""
+    """Decode the subscription in a classic member's metadata.
+
+    A later version is read as the last that is known, of which it is an extension. Raises ProtocolError.
+    """
     version = _known(payload_version(metadata), ConsumerProtocolSubscription.MAX_VERSION)
     found, _ = ConsumerProtocolSubscription.decode_from(metadata, 2, version)
     owned = _by_id({each.topic: each.partitions for each in found.owned_partitions}, cluster)
@@ -46,7 +49,10 @@ def decode_assignment(data: bytes, cluster: ClusterTopics) -> Partitions:
 
 
 def encode_assignment(partitions: Partitions, cluster: ClusterTopics, metadata: bytes) -> bytes:
-    """In the version of the member's own subscription; topics that are gone are left out."""
+    """Encode partitions as a classic member's assignment, in the version of its subscription `metadata`.
+
+    Topics that no longer exist are left out.
+    """
     names = cluster.topic_names
     content = assignment.ConsumerProtocolAssignment(
         assigned_partitions=[

@@ -45,7 +45,9 @@ class ConsumerGroupState(Enum):
 
 
 class ConsumerGroup(GroupBase, EpochGroup):
-    """Only the changes of `changes.py` alter what is stored; they go through the `put_` methods.
+    """The members, subscriptions and assignments of a group of the consumer protocol.
+
+    Only the changes of `changes.py` alter what is stored; they go through the `put_` methods.
 
     `owners` tells who holds a partition, assigned or not given up yet.
     """
@@ -206,7 +208,10 @@ class ConsumerGroup(GroupBase, EpochGroup):
     # --- offsets ---
 
     def commit_error(self, committer: Committer) -> ErrorCode:
-        """Nobody in particular may commit while the group is empty, else members at their epochs."""
+        """The error for an OffsetCommit, or NONE.
+
+        A member commits at its epoch. A commit without an epoch is allowed only while the group is empty.
+        """
         member_id, epoch = committer.member_id, committer.generation_id
         if self._is_dead:
             return ErrorCode.COORDINATOR_NOT_AVAILABLE
@@ -220,7 +225,7 @@ class ConsumerGroup(GroupBase, EpochGroup):
         return self._epoch_error(member_id, epoch)
 
     def transactional_commit_error(self, committer: Committer) -> ErrorCode:
-        """As for `commit_error`, but nobody in particular may commit at any time."""
+        """The error for a TxnOffsetCommit, or NONE. Unlike in `commit_error`, an anonymous commit is always allowed."""
         member_id, epoch = committer.member_id, committer.generation_id
         if self._is_dead:
             return ErrorCode.COORDINATOR_NOT_AVAILABLE
@@ -234,7 +239,7 @@ class ConsumerGroup(GroupBase, EpochGroup):
         return ErrorCode.NONE if epoch == self.current(member_id).epoch else ErrorCode.ILLEGAL_GENERATION
 
     def allows_late_commit(self, committer: Committer, partitions: Iterable[TopicPartition]) -> bool:
-        """It is if the member has held every partition since that epoch (KIP-1251)."""
+        """Whether a commit at an earlier epoch is safe: the member has held each of its partitions since (KIP-1251)."""
         current = self.current(committer.member_id)
 
         def is_held_since(partition: TopicPartition) -> bool:
@@ -248,7 +253,7 @@ class ConsumerGroup(GroupBase, EpochGroup):
         return epoch < current.epoch and all(map(is_held_since, partitions))
 
     def fetch_error(self, member_id: str | None, member_epoch: int) -> ErrorCode:
-        """Without member and epoch anybody may fetch."""
+        """The error for an OffsetFetch, or NONE. A request that names no member and no epoch is always allowed."""
         if member_id is None and member_epoch < 0:
             return ErrorCode.NONE
         if member_id is None or member_id not in self.members:
@@ -266,7 +271,7 @@ class ConsumerGroup(GroupBase, EpochGroup):
         return True
 
     def expired_offsets(self, now_ms: int, retention_ms: int) -> list[TopicPartition]:
-        """Offsets age from their commit, and go unless a member reads the topic."""
+        """The partitions whose last commit is older than the retention, except those of subscribed topics."""
         return self.offsets.expired(now_ms, retention_ms, commit_timestamp, self.is_subscribed_to)
 
 

@@ -15,9 +15,10 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 
 
 def check_epoch(current: CurrentAssignment, epoch: int, owned: Partitions | None) -> None:
-    """The member's epoch must be the known one; the one before is that of a member that an answer did not reach.
+    """Raise FENCED_MEMBER_EPOCH unless `epoch` is the member's current one, or the member missed a response.
 
-    Such a member can't have got what the answer gave, so it may own only what it has. Raises FENCED_MEMBER_EPOCH.
+    A member that missed one sends its previous epoch. It cannot have what that response gave it, so it may own only
+    partitions that are still assigned to it.
     """
     if epoch == current.epoch:
         return
@@ -44,7 +45,7 @@ def require_static(group: ConsumerGroup, member_id: str, instance_id: str) -> st
 
 
 def require_member(group: ConsumerGroup, member_id: str) -> None:
-    """Raises UNKNOWN_MEMBER_ID."""
+    """Raise UNKNOWN_MEMBER_ID unless the member is in the group."""
     if member_id not in group.members:
         raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"member {member_id} is not in group {group.group_id}")
 
@@ -60,10 +61,10 @@ def require_sender(group: ConsumerGroup, member_id: str, instance_id: str | None
 def enter(
     group: ConsumerGroup, update: Update, member_id: str, instance_id: str | None, owned: Partitions | None
 ) -> str | None:
-    """Somebody joins with epoch 0: as a new member, once more, or in the place of a static member that went.
+    """Let a member that joins with epoch 0 take the place of a static member with its instance id, if there is one.
 
-    Returns the member id that was replaced. Raises UNRELEASED_INSTANCE_ID while another member has the instance,
-    unless that is a classic member: those close without leaving. `owned` does not matter: whoever joins owns nothing.
+    Returns the member id that was replaced. Raises UNRELEASED_INSTANCE_ID while another member has the instance, unless
+    that is a classic member: those close without leaving. `owned` does not matter: whoever joins owns nothing.
     """
     known = None if instance_id is None else group.static_members.get(instance_id)
     if known is None:

@@ -51,7 +51,10 @@ logger = logging.getLogger("broker.groups.migration")
 
 
 class Migration:
-    """All methods are called under the group's lock."""
+    """Converts groups with members between the classic and the consumer protocol.
+
+    All methods are called under the group's lock.
+    """
 
     def __init__(
         self,

@@ -19,7 +19,7 @@ def _compiled(regex: str) -> Any:
 
 
 def check(regex: str) -> None:
-    """Raises ApiError(INVALID_REGULAR_EXPRESSION) for what RE2 does not take."""
+    """Raise ApiError(INVALID_REGULAR_EXPRESSION) for an expression that RE2 does not accept."""
     try:
         _compiled(regex)
     except LinearRegexError as error:

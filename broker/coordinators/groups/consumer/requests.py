@@ -14,7 +14,9 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 
 @dataclass(frozen=True, slots=True)
 class HeartbeatRequest:
-    """None (-1 for the timeout, which is in ms) means: as in the heartbeat before.
+    """A ConsumerGroupHeartbeat request of any version.
+
+    None (-1 for the timeout, which is in ms) means: as in the heartbeat before.
 
     `epoch` is 0 to join, -1 to leave and -2 for a static member that will be back. `owned` is what the member says it
     has now. `has_own_id`: the version in which clients make their ids.
@@ -40,7 +42,7 @@ class HeartbeatRequest:
 
     @property
     def is_full(self) -> bool:
-        """A request that says everything: the member has joined, or may have missed answers."""
+        """Whether the request gives all its fields, as it does when the member joins or may have missed responses."""
         subscribes = self.topics is not None or self.regex is not None
         return self.rebalance_timeout_ms != -1 and subscribes and self.owned is not None
 
@@ -75,7 +77,7 @@ HeartbeatCallback = Callable[[HeartbeatResult], None]
 
 
 def check(request: HeartbeatRequest, assignors: Collection[str]) -> None:
-    """What can be said without the group. Raises ApiError."""
+    """Validate the fields of a heartbeat, as far as that needs no group. Raises ApiError."""
     for name, value in (
         ("GroupId", request.group_id),
         ("InstanceId", request.instance_id),

@@ -91,7 +91,10 @@ class LagMeasurement:
         self._partition_limit = limit if partitions else 0
 
     def take(self) -> LagSample:
-        """Blocks while leaders are asked. Offsets are read first, so a commit in between cannot hide any lag."""
+        """Measure the lag of the groups.
+
+        Blocks while leaders are asked. Offsets are read first, so a commit in between cannot hide any lag.
+        """
         sample = LagSample()
         commits: dict[tuple[str, str], _Commits] = {}
         wanted: set[TopicPartition] = set()
@@ -145,7 +148,7 @@ class LagMeasurement:
         return by_topic
 
     def _add_up(self, total: TopicLag, commits: _Commits, ends: Mapping[TopicPartition, int], *, keep: bool) -> int:
-        """Returns the number of partitions without a high watermark."""
+        """Add a topic's commits and their lag to `total`. Returns the number of partitions without a high watermark."""
         unavailable = 0
         for partition, offset in commits.items():
             end = ends.get(partition)

@@ -44,7 +44,10 @@ class LeaderHighWatermarks:
         self._pause = pause
 
     def __call__(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
-        """Partitions without a leader, and those whose leader fails or refuses to answer, are left out."""
+        """The high watermarks of the partitions.
+
+        Partitions without a leader, and those whose leader fails or refuses to answer, are left out.
+        """
         found: dict[TopicPartition, int] = {}
         remote: dict[int, list[TopicPartition]] = {}
         for count, partition in enumerate(partitions, 1):

@@ -41,7 +41,10 @@ class SummaryReader:
         self._pending = 0
 
     def read(self, keys: Iterable[ShareKey]) -> Summaries:
-        """Leaves out those that fail or are late. Waits `SUMMARY_WAIT_MS` at most for room, and for the last ones."""
+        """Read the state summaries of share partitions, and leave out those that fail or are late.
+
+        Waits `SUMMARY_WAIT_MS` at most for room, and for the last ones.
+        """
         outcomes: dict[ShareKey, StateSummary | ApiError] = {}
         asked = 0
         for key in keys:
@@ -97,7 +100,10 @@ class ShareLagMeasurement:
         self._partition_limit = limit if partitions else 0
 
     def take(self, groups: Iterable[Group]) -> LagSample | None:
-        """None without share groups. Blocks while share coordinators and then leaders are asked."""
+        """Measure the lag of the share groups among `groups`; None if there are none.
+
+        Blocks while share coordinators and then leaders are asked.
+        """
         shares = [group for group in groups if isinstance(group, ShareGroup) and not group.is_dead]
         if not shares:
             return None
@@ -140,7 +146,7 @@ class ShareLagMeasurement:
     def _partitions(
         self, topic: str, keys: list[ShareKey], summaries: Summaries, ends: Mapping[TopicPartition, int]
     ) -> list[PartitionLag]:
-        """Those that have a start offset."""
+        """The start offset and lag of each of a topic's share partitions that has a start offset."""
         found = []
         for key in keys:
             summary, end = summaries.get(key), ends.get(TopicPartition(topic, key.partition))

@@ -37,7 +37,10 @@ _METADATA = itemgetter(OffsetAndMetadata._fields.index("metadata"))
 
 
 class OffsetCommits:
-    """Thread-safe. `_lock` guards the list of open transactions and may be taken under a group's lock."""
+    """Writes offset commits, and keeps those of a transaction pending until its marker.
+
+    Thread-safe. `_lock` guards the list of open transactions and may be taken under a group's lock.
+    """
 
     def __init__(
         self, owned: GroupMetadataManager, writer: GroupWriter, config: GroupConfig, meters: GroupMeters
@@ -55,14 +58,14 @@ class OffsetCommits:
     # --- groups come and go ---
 
     def on_loaded(self, groups: Iterable[GroupBase]) -> None:
-        """Offsets of open transactions were loaded with the groups."""
+        """Register the open transactions that have pending offsets in the loaded groups."""
         with self._lock:
             for group in groups:
                 for producer_id in group.offsets.pending_txn:
                     self._open.setdefault(producer_id, set()).add(group.group_id)
 
     def on_unloaded(self, groups: Iterable[GroupBase]) -> None:
-        """The groups are another coordinator's."""
+        """Forget the open transactions of the unloaded groups."""
         gone = {group.group_id for group in groups}
         with self._lock:
             self._open = {producer: left for producer, ids in self._open.items() if (left := ids - gone)}
@@ -170,7 +173,7 @@ class OffsetCommits:
         batch_offset: int,
         producer: TransactionalProducer | None,
     ) -> None:
-        """The end of an append that failed or is part of a transaction."""
+        """Update the group's pending offsets after an append that failed or is part of a transaction."""
         state = group.offsets
         for partition, value in offsets.items():
             if producer is None:
@@ -185,7 +188,7 @@ class OffsetCommits:
     # --- the end of a transaction ---
 
     def on_marker(self, producer_id: int, partitions: set[int], commit: bool, is_later: IsLater) -> None:
-        """Markers of the producer were written to these partitions: its offsets there take effect or are dropped.
+        """Commit or drop the producer's pending offsets in the partitions to which its markers were written.
 
         `is_later` says whether the batch at an offset came after the marker.
         """

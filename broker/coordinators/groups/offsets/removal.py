@@ -23,7 +23,7 @@ logger = logging.getLogger("broker.groups.offsets.removal")
 
 
 class OffsetRemoval:
-    """Thread-safe."""
+    """Removes offsets and empty groups, and writes their tombstones. Thread-safe."""
 
     def __init__(
         self,
@@ -84,16 +84,16 @@ class OffsetRemoval:
         return self.remove(groups, select, GroupType.CONSUMER, keeps_all=self._has_kafka4())
 
     def delete_group(self, group: GroupBase) -> None:
-        """The group goes with all its offsets; called under its lock, when it has no members."""
+        """Delete a group that has no members, with all its offsets. Called under its lock."""
         group.die()
         self.remove([group], lambda gone: gone.offsets.partitions())
 
     def delete_offsets(self, group: GroupBase, partitions: Collection[TopicPartition]) -> None:
-        """An administrator's request; called under the group's lock."""
+        """Delete the group's offsets of these partitions, for OffsetDelete. Called under the group's lock."""
         self._meters.offset_deletions.mark(self._remove_offsets([group], lambda _: partitions))
 
     def remove_deleted(self, among: frozenset[TopicPartition], groups: Iterable[GroupBase]) -> None:
-        """The partitions `among` were deleted: their offsets go from these groups.
+        """Remove the offsets of the deleted partitions `among` from these groups.
 
         Offsets that were committed for a new topic of the same name stay.
         """
@@ -103,7 +103,10 @@ class OffsetRemoval:
             logger.info("removed %d offsets of %d deleted partitions", removed, len(among))
 
     def remove_if_deleted(self, group_id: str, offsets: Mapping[TopicPartition, OffsetAndMetadata]) -> None:
-        """Call this after a commit during which the topics may have changed: `remove_deleted` may have run first."""
+        """Remove those of the offsets just committed whose topics have been deleted.
+
+        Call this after a commit during which the topics may have changed: `remove_deleted` may have run first.
+        """
         gone_test = self._topic_ids.gone_test
         is_gone = gone_test()
         gone = {each for each, value in offsets.items() if value.topic_id != ZERO_UUID and is_gone(each, value)}

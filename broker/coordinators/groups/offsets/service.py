@@ -224,9 +224,9 @@ class OffsetService:
     def _fetch_without_group(
         self, group_id: str, partitions: Iterable[TopicPartition] | None
     ) -> tuple[ErrorCode, dict[TopicPartition, FetchedOffset]]:
-        """No offsets, unless the group went to another coordinator since it was checked: its offsets are there.
+        """The OffsetFetch result for a group that is not here: no offsets, or an error if its coordinator has changed.
 
-        Kafka answers "no offset" then too, upon which a consumer begins anew.
+        Kafka answers "no offset" in that case too, upon which a consumer begins anew.
         """
         error = self._owned.ownership_error(group_id)
         if error is not ErrorCode.NONE:

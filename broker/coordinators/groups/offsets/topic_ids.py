@@ -47,7 +47,9 @@ class TopicRegistry(Protocol):
 
 
 class TopicIds:
-    """Thread-safe. Reviews take turns, so that none replaces the findings of a later one.
+    """Recognizes the offsets of deleted topics by their topic ids.
+
+    Thread-safe. Reviews take turns, so that none replaces the findings of a later one.
 
     The tests are lock-free: a review fills `_outdated` before it clears `_unverified`, and they read in reverse order.
     """

@@ -27,7 +27,7 @@ class SeriesOffsets(Mapping[TopicPartition, OffsetAndMetadata]):
     __slots__ = ("_values", "now_ms", "numbers", "series")
 
     def __init__(self, series: CommitSeries, numbers: Sequence[int], now_ms: int) -> None:
-        """`numbers` are the offsets, in the order of the first commit's partitions."""
+        """Create a commit of the offsets `numbers`, which are in the order of the first commit's partitions."""
         self.series, self.numbers, self.now_ms = series, numbers, now_ms
         self._values: dict[TopicPartition, OffsetAndMetadata] | None = None
 
@@ -72,7 +72,7 @@ class CommitSeries:
         return dict(zip(self.successes, map(_new, repeat(OffsetAndMetadata), fields), strict=True))
 
     def batch(self, group_id: str, commit: SeriesOffsets, version: int, now_ms: int, codec: int) -> bytes:
-        """What `offsets_batch` returns."""
+        """Encode a commit of the series from its template. The batch is the one that `offsets_batch` would return."""
         if self._template is None or self._template[0] != version:
             self._template = self._cut_template(group_id, version)
         _, pack, constants = self._template
@@ -81,7 +81,10 @@ class CommitSeries:
         return plain_batch(pack(*parts), count, now_ms, 0, codec)
 
     def _cut_template(self, group_id: str, version: int) -> tuple[int, Callable[..., bytes], list[Any]]:
-        """The offsets and times are where the records of two commits differ."""
+        """Build the template of the series' records, with gaps for the offsets and times.
+
+        The gaps are where the records of two commits differ.
+        """
         zeros, ones = (
             offsets_batch(group_id, self.values(repeat(number), number), version, 0)[HEADER_SIZE:] for number in (0, -1)
         )

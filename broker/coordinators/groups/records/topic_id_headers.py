@@ -41,7 +41,10 @@ def decode_joined(value: bytes) -> OffsetAndMetadata:
 
 
 class _Batches:
-    """Of one scan. Those that are not compressed share a reader, since opening one costs more than a record."""
+    """Reads the records of the batches of one scan.
+
+    Batches that are not compressed share a reader, since opening one costs more than a record.
+    """
 
     def __init__(self, found: Scan) -> None:
         self._data, self._reader = found.data, Reader(found.data)

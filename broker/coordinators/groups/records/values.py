@@ -25,7 +25,7 @@ def offset_value(value: OffsetAndMetadata, version: int = 3) -> bytes:
 
 
 def decode_offset_value(value: bytes) -> OffsetAndMetadata:
-    """Any of the versions 0 to 4. Raises ProtocolError for others, and for what is none."""
+    """Decode a committed offset of version 0 to 4. Raises ProtocolError for other versions and malformed values."""
     offset, leader_epoch, metadata, committed, expires, topic_id = OffsetCommitValue.row_of_versioned(value)
     fields = offset, leader_epoch, metadata, committed, None if expires == -1 else expires, topic_id
     return _new(OffsetAndMetadata, fields)

@@ -33,7 +33,10 @@ _RECORD_OVERHEAD = 16
 
 
 class GroupWriter:
-    """Thread-safe. Callbacks may run at once or on another thread."""
+    """Appends the records of groups and offsets to `__consumer_offsets`.
+
+    Thread-safe. Callbacks may run at once or on another thread.
+    """
 
     def __init__(
         self,
@@ -43,7 +46,7 @@ class GroupWriter:
         config: GroupConfig,
         has_kafka4: Callable[[], bool] = never,
     ) -> None:
-        """With `kafka4`, offsets are stored with their topic ids."""
+        """Create a writer, which stores offsets with their topic ids while `has_kafka4` is true."""
         self._log = log
         self._verifying_log = log if isinstance(log, VerifyingLog) else None
         self._has_kafka4 = has_kafka4
@@ -86,7 +89,10 @@ class GroupWriter:
         producer: TransactionalProducer,
         proceed: Callable[[ErrorCode, VerifiedAppend | None], None],
     ) -> None:
-        """`proceed` gets the append error, and the `append` for `write_offsets`."""
+        """Check that the producer's transaction includes the group's partition of the offsets topic.
+
+        `proceed` gets the append error, and the `append` for `write_offsets`.
+        """
         if self._verifying_log is None:
             proceed(ErrorCode.NONE, None)
             return
@@ -160,5 +166,8 @@ class GroupWriter:
 
 
 def level_of(error: ErrorCode) -> int:
-    """A write that meets a change of coordinator is repeated by the next one, or by its client."""
+    """The log level for a failed write: INFO after a change of coordinator, otherwise WARNING.
+
+    A write that meets a change of coordinator is repeated by the next one, or by its client.
+    """
     return logging.INFO if error in (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.NOT_COORDINATOR) else logging.WARNING

@@ -39,7 +39,10 @@ ShareOffsets = dict[TopicPartition, ShareOffset]
 
 
 class ShareGroupAdmin:
-    """Thread-safe. No method blocks; callbacks run once, on any thread, and must not block."""
+    """The administrative operations on share groups.
+
+    Thread-safe. No method blocks; callbacks run once, on any thread, and must not block.
+    """
 
     def __init__(
         self, directory: ShareDirectory, jobs: StateJobs, upkeep: Upkeep, topics: TopicsView, services: ShareServices
@@ -75,7 +78,10 @@ class ShareGroupAdmin:
         *,
         with_lag: bool = True,
     ) -> None:
-        """A group that does not exist has no offsets. Raises ApiError unless this broker coordinates the group."""
+        """Pass the start offsets and lags of the `wanted` partitions to `on_done`.
+
+        A group that does not exist has no offsets. Raises ApiError unless this broker coordinates the group.
+        """
         keys = self._initialized(group_id)
 
         def summarize(partition: TopicPartition, done: Callable[[StateSummary | ApiError], None]) -> None:
@@ -193,7 +199,10 @@ def _if_empty(group: ShareGroup, job: Callable[[Finish], None], finish: Finish) 
 def _failures(
     outcome: Outcome, topic_ids: Mapping[K, bytes], refused: dict[K, ApiError]
 ) -> dict[K, ApiError] | ApiError:
-    """The partitions of a topic are entered into the ledger together, so they fail together."""
+    """The errors of a job by partition or topic, together with `refused`; or the error of the whole job.
+
+    The partitions of a topic are entered into the ledger together, so they fail together.
+    """
     if isinstance(outcome, ApiError):
         return outcome
     errors = {key.topic_id: error for key, error in outcome.items()}

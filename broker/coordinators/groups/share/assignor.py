@@ -15,7 +15,10 @@ NAME = "simple"
 
 
 def assign_shared(members: Members, partitions: Mapping[bytes, Collection[int]]) -> dict[str, Partitions]:
-    """`partitions` has the partition numbers that can be assigned, for every topic of every member."""
+    """Assign partitions to the members of a share group, evenly and with few changes.
+
+    `partitions` has the partition numbers that can be assigned, for every topic of every member.
+    """
     assigned: dict[str, list[TopicIdPartition]] = {member_id: [] for member_id in members}
     for member_ids, topic_ids in _pools(members):
         pool = frozenset(TopicIdPartition(topic, number) for topic in topic_ids for number in partitions[topic])
@@ -44,7 +47,10 @@ def _pools(members: Members) -> Iterator[tuple[list[str], list[bytes]]]:
 
 
 def _spread(pool: Partitions, before: Mapping[str, list[TopicIdPartition]]) -> dict[str, list[TopicIdPartition]]:
-    """`before` has every member with what it had of the pool; members that come first get the odd partitions."""
+    """Divide a pool of partitions evenly among members, who share partitions if there are too few.
+
+    `before` has every member with what it had of the pool; members that come first get the odd partitions.
+    """
     sharing = -(-len(before) // len(pool))
     quota, odd = divmod(len(pool) * sharing, len(before))
     seats = Counter(dict.fromkeys(sorted(pool), sharing))

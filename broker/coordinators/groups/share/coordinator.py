@@ -55,7 +55,10 @@ _METRICS = ("kafka.server", "group-coordinator-metrics")
 
 
 class ShareGroupCoordinator:
-    """Thread-safe: all work on a group is done under its lock. Errors that need no write are raised as ApiError."""
+    """Serves the share groups that this broker coordinates.
+
+    Thread-safe: all work on a group is done under its lock. Errors that need no write are raised as ApiError.
+    """
 
     def __init__(
         self,
@@ -89,13 +92,13 @@ class ShareGroupCoordinator:
     # --- life ---
 
     def on_loaded(self, group: ShareGroup) -> None:
-        """All members get a full session, and what the last coordinator began is finished."""
+        """Start a full session for each member of a loaded group, and finish what the last coordinator began."""
         with group.lock:
             self._watch_all(group)
             self._upkeep.request(group)
 
     def on_unloaded(self, group: ShareGroup) -> None:
-        """The group is another coordinator's."""
+        """Mark an unloaded group dead, and cancel its members' timers."""
         with group.lock:
             group.die()
             for member_id in group.members:
@@ -124,7 +127,7 @@ class ShareGroupCoordinator:
         return sum(group.state is state for group in self._directory.all())
 
     def describe(self, group_id: str) -> ShareGroupDescription:
-        """Raises ApiError."""
+        """Describe a share group and its members. Raises ApiError if this broker has no such group."""
         group = self._directory.require(group_id)
         with group.lock:
             members = {member_id: (member, group.current(member_id)) for member_id, member in group.members.items()}
@@ -133,7 +136,10 @@ class ShareGroupCoordinator:
     # --- heartbeats ---
 
     def heartbeat(self, request: ShareHeartbeat, callback: HeartbeatCallback) -> None:
-        """`callback` runs when what changed is stored, under the group's lock, and must not block."""
+        """Handle a ShareGroupHeartbeat.
+
+        `callback` runs when what changed is stored, under the group's lock, and must not block.
+        """
         check(request)
         group = self._directory.require(request.group_id, create=request.epoch == JOIN_EPOCH)
         with group.lock:
@@ -151,7 +157,10 @@ class ShareGroupCoordinator:
                 self._upkeep.request(group)
 
     def _admit(self, group: ShareGroup, request: ShareHeartbeat) -> None:
-        """The epoch before the current one is that of a member that missed an answer."""
+        """Raise ApiError for a heartbeat with a wrong epoch, from an unknown member, or for a full group.
+
+        The epoch before the current one is accepted, because the member may have missed a response.
+        """
         member_id, max_size = request.member_id, self._services.max_size
         if member_id in group.members:
             current = group.current(member_id)

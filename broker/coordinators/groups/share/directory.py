@@ -12,7 +12,10 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 
 
 class ShareDirectory:
-    """Thread-safe; methods that take a group or an update are called under the group's lock."""
+    """Finds, creates and stores share groups.
+
+    Thread-safe; methods that take a group or an update are called under the group's lock.
+    """
 
     def __init__(self, owned: GroupMetadataManager, writer: GroupWriter) -> None:
         self._owned = owned

@@ -39,7 +39,9 @@ class ShareMember(NamedTuple):
 
 
 class ShareGroup(EpochGroup):
-    """Only the changes of `changes.py` alter what is stored. It never changes its type, and never expires.
+    """The members, assignments and ledger of a share group.
+
+    Only the changes of `changes.py` alter what is stored. It never changes its type, and never expires.
 
     `metadata_hash` stands for the partitions that could be assigned when the epoch began.
     """

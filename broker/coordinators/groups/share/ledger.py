@@ -20,8 +20,10 @@ Topics = Mapping[bytes, TopicEntry]
 
 @dataclass(frozen=True, slots=True)
 class Ledger:
-    """Immutable. A partition is entered before its state is created and removed after its state is deleted, so that a
-    new coordinator can finish whatever the last one began.
+    """The partitions of a share group that have, or may have, state at the share coordinator.
+
+    Immutable. A partition is entered before its state is created and removed after its state is deleted, so that a new
+    coordinator can finish whatever the last one began.
 
     | list | meaning |
     |---|---|
@@ -36,7 +38,7 @@ class Ledger:
 
     @property
     def topics(self) -> Topics:
-        """All that may have state."""
+        """All topics that may have state."""
         deleting = {topic_id: TopicEntry(name, frozenset()) for topic_id, name in self.deleting.items()}
         return _plus(_plus(deleting, self.initializing), self.initialized)
 
@@ -45,21 +47,21 @@ class Ledger:
         return _minus(topics, self.initialized)
 
     def begin_initializing(self, topics: Topics) -> Ledger:
-        """State is about to be written for these partitions."""
+        """The ledger with these partitions marked as about to get state."""
         deleting = {topic_id: name for topic_id, name in self.deleting.items() if topic_id not in topics}
         return Ledger(_plus(self.initializing, self.uninitialized(topics)), self.initialized, deleting)
 
     def finish_initializing(self, topics: Topics) -> Ledger:
-        """These partitions have state now."""
+        """The ledger with these partitions marked as having state."""
         return Ledger(_minus(self.initializing, topics), _plus(self.initialized, topics), self.deleting)
 
     def begin_deleting(self, topics: Topics) -> Ledger:
-        """The state of these topics, given with all their partitions, is about to be deleted."""
+        """The ledger with these topics, given with all their partitions, marked for the deletion of their state."""
         deleting = {**self.deleting, **{topic_id: topic.name for topic_id, topic in topics.items()}}
         return Ledger(_plus(self.initializing, topics), without(self.initialized, topics), deleting)
 
     def finish_deleting(self, topics: Topics) -> Ledger:
-        """These topics have no state any more."""
+        """The ledger without these topics, whose state has been deleted."""
         deleting = {topic_id: name for topic_id, name in self.deleting.items() if topic_id not in topics}
         return Ledger(without(self.initializing, topics), self.initialized, deleting)
 

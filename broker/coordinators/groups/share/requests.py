@@ -14,7 +14,7 @@ MAX_MEMBER_ID = 36
 
 
 class ShareHeartbeat(NamedTuple):
-    """None means: as in the heartbeat before."""
+    """A ShareGroupHeartbeat request. A field that is None has not changed since the previous heartbeat."""
 
     group_id: str
     member_id: str
@@ -45,7 +45,7 @@ class ShareGroupDescription(NamedTuple):
 
 
 def check(request: ShareHeartbeat) -> None:
-    """What can be said without the group. Raises ApiError(INVALID_REQUEST)."""
+    """Validate the fields of a heartbeat, as far as that needs no group. Raises ApiError(INVALID_REQUEST)."""
     for name, value in (("MemberId", request.member_id), ("GroupId", request.group_id), ("RackId", request.rack_id)):
         if value is not None and not value.strip():
             raise ApiError(ErrorCode.INVALID_REQUEST, f"{name} is empty")

@@ -11,7 +11,10 @@ from odradek.log.topic_partition import TopicPartition
 
 
 class ShareServices(Protocol):
-    """No method blocks or raises. Each calls its callback once, on any thread."""
+    """The broker's services for share groups.
+
+    No method blocks or raises. Each calls its callback once, on any thread.
+    """
 
     @property
     def max_size(self) -> int:

@@ -31,7 +31,10 @@ Job = Callable[[Finish], None]
 
 
 class StateJobs:
-    """All methods are called under the group's lock. The persister is called on the scheduler, with no lock held."""
+    """Runs the jobs that create and delete share partition state, one at a time for each group.
+
+    All methods are called under the group's lock. The persister is called on the scheduler, with no lock held.
+    """
 
     def __init__(self, directory: ShareDirectory, scheduler: Scheduler, services: ShareServices) -> None:
         self._directory = directory
@@ -94,7 +97,10 @@ class StateJobs:
         end: Callable[[Ledger, Topics], Ledger],
         finish: Finish,
     ) -> None:
-        """A topic counts as done only if all its partitions are."""
+        """Store the ledger from `begin`, call `persist` for each partition, and store the ledger from `end`.
+
+        A topic counts as done only if all its partitions are.
+        """
         group = update.group
 
         def persisted(results: Mapping[ShareKey, ApiError | None]) -> None:
@@ -134,5 +140,5 @@ def keys_of(group_id: str, topics: Topics) -> list[ShareKey]:
 
 
 def first_error(outcome: Outcome) -> ApiError | None:
-    """None if everything succeeded."""
+    """The first error of a job's outcome, or None if everything succeeded."""
     return outcome if isinstance(outcome, ApiError) else next(iter(outcome.values()), None)

@@ -35,7 +35,10 @@ class _Series(NamedTuple):
 
 
 class Upkeep:
-    """Thread-safe. A group has at most one round running or scheduled."""
+    """Creates and deletes the state of share partitions in background rounds.
+
+    Thread-safe. A group has at most one round running or scheduled.
+    """
 
     def __init__(self, jobs: StateJobs, topics: TopicsView, scheduler: Scheduler, services: ShareServices) -> None:
         self._jobs = jobs
@@ -68,7 +71,10 @@ class Upkeep:
             self._jobs.submit(group, partial(self._initialize, group), partial(self._on_initialized, group, series))
 
     def _initialize(self, group: ShareGroup, finish: Finish) -> None:
-        """Partitions that were added to a topic in use start at 0, so that none of their records is skipped."""
+        """Create the state of the group's uninitialized partitions.
+
+        Partitions that were added to a topic in use start at 0, so that none of their records is skipped.
+        """
         in_use = group.ledger.initialized
         self._jobs.initialize(
             ShareUpdate(group),
@@ -98,7 +104,10 @@ class Upkeep:
 
 
 def _report(group: ShareGroup, action: str, outcome: Outcome, series: _Series) -> None:
-    """A first round fails while a coordinator moves, so an action is warned of only when it keeps failing."""
+    """Log a failed action, or end its run of failures if it succeeded.
+
+    A first round fails while a coordinator moves, so an action is warned of only when it keeps failing.
+    """
     error = first_error(outcome)
     if error is None:
         series.failures.end(action)

@@ -15,7 +15,10 @@ from odradek.broker.coordinators.groups.assignment.assignors.spec import (
 
 
 def assign_range(members: Members, partition_counts: PartitionCounts) -> dict[str, Partitions]:
-    """Per topic of P partitions and M subscribers: P // M for each, one more for the first P % M."""
+    """Give each subscriber of a topic a contiguous range of its partitions.
+
+    With P partitions and M subscribers, each gets P // M, and the first P % M get one more.
+    """
     order = sorted(members, key=lambda name: _rank(name, members[name].instance_id))
     subscribers: dict[bytes, list[str]] = {}
     for name in order:
@@ -33,5 +36,8 @@ def assign_range(members: Members, partition_counts: PartitionCounts) -> dict[st
 
 
 def _rank(member_id: str, instance_id: str | None) -> tuple[bool, str]:
-    """Static members first, by instance id, so that a restart under a new member id changes nothing."""
+    """The sort key of a member.
+
+    Static members first, by instance id, so that a restart under a new member id changes nothing.
+    """
     return (True, member_id) if instance_id is None else (False, instance_id)

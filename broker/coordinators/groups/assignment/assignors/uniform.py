@@ -15,7 +15,7 @@ from odradek.broker.coordinators.groups.assignment.assignors.spec import (
 
 
 def assign_uniform(members: Members, partition_counts: PartitionCounts) -> dict[str, Partitions]:
-    """Balanced over all topics together; with different subscriptions, as balanced as these allow."""
+    """Assign partitions evenly over all topics together, as far as the members' subscriptions allow."""
     if not members:
         return {}
     subscriptions = {member.topics for member in members.values()}
