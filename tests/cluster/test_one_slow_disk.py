@@ -90,3 +90,13 @@ def test_nothing_moves(site, case):
             for disk in cluster.disks if case == "all disks" else [cluster.disk]:
                 disk.hang(SLOW)
         stays(cluster, topic, UNMOVED, 6)
+
+
+def test_nothing_moves_if_all_disks_are_slow_and_flush_messages_is_set(site):
+    """The flushes of followers are not timed, so the broker that leads nothing seems to have a quick disk."""
+    cluster = site(brokers=3, victim=1, directories=1, settings=SETTINGS, everywhere=True)
+    topic = cluster.create_topic(None, [(1, 2, 0)] * 2, configs={"min.insync.replicas": "2", "flush.messages": "1"})
+    with written(cluster, topic):
+        for disk in cluster.disks:
+            disk.hang(SLOW)
+        stays(cluster, topic, [(1, EVERYONE)] * 2, 12)

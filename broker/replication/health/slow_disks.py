@@ -10,7 +10,8 @@ The *others* are the live members of the ISR without the slow replica. Nothing h
 | is outside the ISR | sync twice as fast | stays outside, and holds no write back |
 
 A follower goes on copying outside the ISR. So its disk is still measured, and it can join as soon as it is needed.
-A follower that sends no notice counts as quick (`follower/speed_notices.py`).
+A follower that sends no notice counts as quick (`follower/speed_notices.py`). Only the default syncs of followers are
+timed, so the leader of a topic that sets `flush.messages` cannot compare itself with them, and stays.
 """
 
 from __future__ import annotations
@@ -132,13 +133,16 @@ class SlowDisks:
         if earlier_end is None or (end == earlier_end and log.high_watermark == end):
             return None
         for member in partition.isr_state.isr:
+            is_own = member == partition.environment.broker_id
+            if is_own and not log.config.syncs_by_default:
+                continue
             others = self._quicker(partition, log, member, _LEAVING_RATIO)
             if not (others and _have_reached(partition, others, earlier_end)):
                 continue
             if self._news.is_new(member):
                 sync_ms = self._speed(partition, log, member).sync_ms
                 logger.warning("the syncs of broker %d take %d ms, so its replicas leave their ISRs", member, sync_ms)
-            if member == partition.environment.broker_id:
+            if is_own:
                 topic, number = partition.topic_partition
                 return Handover(topic=topic, partition=number, leader_epoch=epoch, successors=others, must_drain=True)
             if is_free(partition):
