@@ -49,12 +49,16 @@ def pwrite_fully(fd: int, data: bytes | bytearray | memoryview, position: int) -
 
 @contextmanager
 def keeping_modified_time(path: str) -> Iterator[None]:
-    """For a block that writes old records again. Retention and followers go by their file's age. Raises `OSError`."""
+    """Give a file its times back after a block that adds no records, since retention and followers go by its age.
+
+    Only the file's owner may do that, so the file of another counts as new. Raises `OSError`.
+    """
     before = watched(os.stat, path)
     try:
         yield
     finally:
-        watched(partial(os.utime, ns=(before.st_atime_ns, before.st_mtime_ns)), path)
+        with suppress(PermissionError):
+            watched(partial(os.utime, ns=(before.st_atime_ns, before.st_mtime_ns)), path)
 
 
 def write_fully(fd: int, data: bytes | memoryview) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Callable, Hashable, Iterable
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
@@ -69,6 +70,11 @@ def read_around(read: Read, size: int, position: int, *, tries_all: bool = False
         parts.append(page)
         at += len(page)
     return b"".join(parts), unreadable
+
+
+def pread_around(fd: int, size: int, position: int, *, tries_all: bool = False) -> tuple[bytes, list[range]]:
+    """Do `read_around` on a descriptor."""
+    return read_around(partial(watched_read, fs.pread, fd), size, position, tries_all=tries_all)
 
 
 def read_file(path: str | os.PathLike[str], read: Callable[[Path], bytes] = read_bytes) -> bytes | None:

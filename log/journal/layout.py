@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from struct import Struct
 from typing import Final, NamedTuple
 
-from odradek.log.files.handles import pread_fully
+from odradek.log.files.read_errors import pread_around
 from odradek.log.files.spare_descriptors import opened_with_spare
 from odradek.log.records.checksum import crc32c
 from odradek.platform.disk import watched
@@ -69,7 +69,7 @@ class Content(NamedTuple):
     """Those of the live entries, in the order in which they were written."""
     next_sequence: int
     is_damaged: bool
-    """Whether entries are missing. The last one may have been torn by the crash, which is no damage."""
+    """Whether entries are missing, or unreadable blocks may hide some. A torn last entry is no damage."""
 
 
 def with_checksum(data: bytes) -> bytes:
@@ -100,7 +100,7 @@ def pack_entry(journal_id: int, sequence: int, pieces: bytes) -> bytes:
 
 
 def read_journal(log_dir: str) -> Content | None:
-    """Read a directory's journal; None if it has none. Raises `OSError` and `UnreadableError`."""
+    """Read a directory's journal; None if it has none. Raises `OSError`."""
     path = os.path.join(log_dir, JOURNAL_FILE)
     if not watched(os.path.exists, path):
         return None
@@ -109,30 +109,36 @@ def read_journal(log_dir: str) -> Content | None:
         head = _read_head(fd) if size >= HEADS_BYTES else None
         if head is None:
             return Content(None, [], 0, is_damaged=True)
-        entries = {} if head.is_closed else dict(_live_entries(fd, head, size))
+        entries, is_readable = ({}, True) if head.is_closed else _live_entries(fd, head, size)
     end = max(entries, default=head.first_sequence - 1) + 1
-    is_damaged = len(entries) < end - head.first_sequence or size != head.size
+    is_damaged = len(entries) < end - head.first_sequence or size != head.size or not is_readable
     pieces = [piece for sequence in sorted(entries) for piece in _pieces(entries.pop(sequence))]
     return Content(head, pieces, end, is_damaged)
 
 
 def _read_head(fd: int) -> Head | None:
-    copies = (checked_fields(pread_fully(fd, BLOCK, position), _HEAD) for position in (0, BLOCK))
+    copies = (checked_fields(pread_around(fd, BLOCK, position)[0], _HEAD) for position in (0, BLOCK))
     heads = [Head(*fields) for magic, *fields in map(_HEAD.unpack, filter(None, copies)) if magic == _MAGIC]
     return max(heads, key=lambda head: head.first_sequence, default=None)
 
 
-def _live_entries(fd: int, head: Head, file_size: int) -> Iterator[tuple[int, bytes]]:
-    """Yield the sequence number and the pieces of each intact live entry. Every block is tried, to get past damage."""
+def _live_entries(fd: int, head: Head, file_size: int) -> tuple[dict[int, bytes], bool]:
+    """Return the pieces of the intact live entries by sequence number, and whether the disk could read every block.
+
+    Every block is tried, to get past damage.
+    """
+    entries, is_readable = {}, True
     for chunk_start in range(HEADS_BYTES, file_size, _CHUNK_BYTES):
-        chunk = pread_fully(fd, min(_CHUNK_BYTES, file_size - chunk_start), chunk_start)
+        chunk, unreadable = pread_around(fd, min(_CHUNK_BYTES, file_size - chunk_start), chunk_start)
+        is_readable &= not unreadable
         for at in range(0, len(chunk) - _ENTRY_HEADER + 1, BLOCK):
             journal_id, sequence, size = _ENTRY.unpack_from(chunk, at + _CRC.size)
             start = chunk_start + at + _ENTRY_HEADER
             if journal_id == head.journal_id and sequence >= head.first_sequence and start + size <= file_size:
-                pieces = pread_fully(fd, size, start)
+                pieces, _ = pread_around(fd, size, start)
                 if _CRC.unpack_from(chunk, at)[0] == crc32c(pieces, crc32c(chunk[at + _CRC.size : at + _ENTRY_HEADER])):
-                    yield sequence, pieces
+                    entries[sequence] = pieces
+    return entries, is_readable
 
 
 def _pieces(entry: bytes) -> Iterator[Piece]:

@@ -8,10 +8,10 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from functools import partial
 from typing import Final
 
 from odradek.log.errors import LogError
+from odradek.log.files.handles import keeping_modified_time
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.segments.segment import LogSegment
@@ -78,7 +78,5 @@ def _excess(segment: LogSegment) -> int:
 
 
 def _truncate_to_own_size(path: str) -> None:
-    """Retention and compaction may go by the time of the last change, so that stays."""
-    found = watched(os.stat, path)
-    watched(fs.truncate, path, found.st_size)
-    watched(partial(os.utime, ns=(found.st_atime_ns, found.st_mtime_ns)), path)
+    with keeping_modified_time(path):
+        watched(fs.truncate, path, watched(os.stat, path).st_size)

@@ -22,7 +22,7 @@ from odradek.log.deletion.returned import keep_unloaded
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.handles import file_names, unlink_if_exists, write_fully
 from odradek.log.files.names import DELETED_SUFFIX
-from odradek.log.files.read_errors import read_around, read_at
+from odradek.log.files.read_errors import pread_around, read_at
 from odradek.log.files.spare_descriptors import opened_with_spare
 from odradek.log.management.lacking_records import batches_from
 from odradek.log.partition.partition_log import PartitionLog
@@ -30,7 +30,7 @@ from odradek.log.records.batch import ATTRIBUTES_OFFSET
 from odradek.log.segments.batch_scan import BatchScan, Broken
 from odradek.log.segments.file_records import FileRecords
 from odradek.log.segments.salvage import SALVAGED_SUFFIX, salvaged_names
-from odradek.platform.disk import full_sync, watched, watched_read
+from odradek.platform.disk import full_sync, watched
 from odradek.platform.files import fs
 
 logger = logging.getLogger("log.files.salvage")
@@ -127,7 +127,7 @@ def _read_part(log: PartitionLog, name: str, position: int, size: int) -> bytes:
     """Empty if the file has been removed, and with zeros for what the disk cannot read."""
     with suppress(FileNotFoundError), opened_with_spare(os.path.join(log.directory, name), os.O_RDONLY) as fd:
         size = max(0, min(size, watched(os.fstat, fd).st_size - position))
-        return read_around(partial(watched_read, fs.pread, fd), size, position, tries_all=True)[0]
+        return pread_around(fd, size, position, tries_all=True)[0]
     return b""
 
 

@@ -25,7 +25,7 @@ from odradek.log.errors import CorruptRecordError
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.handles import keeping_modified_time, pwrite_fully
 from odradek.log.files.names import DELETION_MARKER, LOG_SUFFIX, DirectoryKind, offset_file, parse_dir_name
-from odradek.log.files.read_errors import read_at
+from odradek.log.files.read_errors import pread_around
 from odradek.log.files.spare_descriptors import opened_with_spare
 from odradek.log.journal.layout import ANCHOR_BYTES, JOURNAL_FILE, Content, Head, Piece, read_journal
 from odradek.log.journal.link import JournalLink, read_link, write_link
@@ -106,12 +106,12 @@ def is_in_segment(directory: str, pieces: Sequence[Piece]) -> bool:
 
 
 def _read(directory: str, piece: Piece, position: int, size: int) -> bytes | None:
-    """Read from the piece's segment; None if there is no such file."""
+    """Read from the piece's segment, with zeros for unreadable pages. None if there is no such file."""
     with (
         suppress(FileNotFoundError),
         opened_with_spare(offset_file(directory, piece.base_offset, LOG_SUFFIX), os.O_RDONLY) as fd,
     ):
-        return read_at(fd, size, position)
+        return pread_around(fd, size, position)[0]
     return None
 
 
@@ -143,7 +143,7 @@ Map = Callable[[Callable[[LinkedLog], bool], Sequence[LinkedLog]], list[bool]]
 def replay(log_dir: DirectoryFiles, map_logs: Map) -> Head | None:
     """Apply and free a directory's journal. Returns its head, or None if no journal is left to be used.
 
-    `map_logs` may call its function on several threads. Raises `OSError` and `UnreadableError`.
+    `map_logs` may call its function on several threads. Raises `OSError`.
     """
     path, content = log_dir.path, read_journal(log_dir.path)
     plan = plan_replay(log_dir.partition_directories(), content)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import errno
 import logging
 import os
 from collections.abc import Callable, Sequence
@@ -14,7 +13,6 @@ from typing import TYPE_CHECKING, TypeVar
 from odradek.log.directory.log_dir import LogDir
 from odradek.log.errors import LogError
 from odradek.log.files.names import LOG_SUFFIX, DirectoryKind, parse_dir_name
-from odradek.log.files.read_errors import UnreadableError
 from odradek.log.journal.layout import Head
 from odradek.log.partition.damage import seal_segment
 from odradek.log.partition.partition_log import PartitionLog
@@ -144,10 +142,7 @@ def _syncing_threads(logs: int, at_least: int) -> int:
 
 def replay_journal(log_dir: LogDir, threads: int) -> Head | None:
     """`replay` a directory's journal, on more than `threads` if it has many logs. Raises `OSError`."""
-    try:
-        return replay(log_dir, lambda work, logs: _map(work, logs, _syncing_threads(len(logs), threads), "log-replay"))
-    except UnreadableError as error:  # it may be read again, so it is no reason to give records up
-        raise OSError(errno.EIO, str(error)) from error
+    return replay(log_dir, lambda work, logs: _map(work, logs, _syncing_threads(len(logs), threads), "log-replay"))
 
 
 def closing_threads(logs: Sequence[PartitionLog], at_least: int) -> int:

@@ -7,14 +7,13 @@ the cleaner's swap protocol, so that a crash at any step loses nothing.
 from __future__ import annotations
 
 import os
-from functools import partial
 
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.handles import write_fully
 from odradek.log.files.names import CLEANED_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, offset_file
-from odradek.log.files.read_errors import read_around
+from odradek.log.files.read_errors import pread_around
 from odradek.log.segments.file_records import FileRecords
-from odradek.platform.disk import full_sync, watched, watched_close, watched_read
+from odradek.platform.disk import full_sync, watched, watched_close
 from odradek.platform.files import fs
 
 MAX_RELATIVE_OFFSET = 0x7FFFFFFF
@@ -59,9 +58,7 @@ def copy_range(source: FileRecords, start: int, end: int, path: str) -> None:
         position = start
         while position < end:
             file = source.open()  # Held: the descriptor closes with its last reference.
-            data, _ = read_around(
-                partial(watched_read, fs.pread, file.fd), min(_COPY_BYTES, end - position), position, tries_all=True
-            )
+            data, _ = pread_around(file.fd, min(_COPY_BYTES, end - position), position, tries_all=True)
             if not data:  # the file has lost its end
                 break
             write_fully(fd, data)

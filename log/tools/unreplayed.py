@@ -7,7 +7,6 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from odradek.log.files.read_errors import UnreadableError
 from odradek.log.journal.layout import JOURNAL_FILE, read_journal
 from odradek.log.journal.link import read_link
 from odradek.log.recovery.journal_replay import is_in_segment, plan_replay
@@ -43,7 +42,7 @@ def find_unreplayed(directories: Iterable[Path]) -> Iterator[Unreplayed]:
     for parent, linked in by_parent.items():
         try:
             content = read_journal(str(parent))
-        except (OSError, UnreadableError):
+        except OSError:
             content = None
         plan = plan_replay(linked, content if content and content.head else None)
         yield from (Unreplayed(Path(each), is_certain=False) for each in plan.of_other_journals)

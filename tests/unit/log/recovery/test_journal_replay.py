@@ -21,6 +21,7 @@ from odradek.spark_jobs.connector.reading import segment_files
 from tests.simulation.power.machine import CONFIG, SETTINGS, Machine, work_off
 from tests.unit.log.harness import append, batch, contents, syncs
 from tests.unit.log.management.manager_harness import A0, A1, new
+from tests.unit.log.management.test_read_errors import disk as disk
 
 VALUES = [b"first", b"second", b"third", b"fourth"]
 SEGMENT = f"{0:020}.log"
@@ -97,6 +98,16 @@ def test_a_segment_keeps_its_age(crashed, unsynced):
     assert (len(crashed.start()), crashed.segment.stat().st_mtime) == (4 + bool(unsynced), 1_000)
 
 
+def test_a_segment_of_another_owner_is_restored(crashed, monkeypatch):
+    """Whoever may write to a file may not always set its times."""
+
+    def refuse(path, **_):
+        raise PermissionError(errno.EPERM, os.strerror(errno.EPERM), path)
+
+    monkeypatch.setattr(os, "utime", refuse)
+    assert (crashed.start(), crashed.alarms) == (VALUES, (False, False))
+
+
 def test_a_preallocated_segment_is_restored(tmp_path):
     crashed = Crashed(tmp_path, replace(CONFIG, preallocate=True))
     os.truncate(crashed.segment, CONFIG.segment_bytes)
@@ -132,6 +143,39 @@ def test_one_head_is_enough_and_none_is_a_known_loss(tmp_path):
     for crashed, position in ((one, 20), (none, 20), (none, BLOCK + 20)):
         crashed.flip(position)
     assert (one.start(), one.alarms, none.start(), none.alarms) == (VALUES, (False, False), VALUES[:1], (True, True))
+
+
+@pytest.mark.parametrize(("block", "kept", "is_loss"), [(0, 4, False), (3, 2, True), (4, 3, True)])
+def test_an_unreadable_block_of_the_journal_is_damage_and_fails_no_directory(crashed, disk, block, kept, is_loss):
+    disk.spoil(crashed.journal, block)
+    assert (crashed.start(), crashed.alarms) == (VALUES[:kept], (is_loss, is_loss))
+
+
+def test_an_unreadable_page_of_a_segment_is_written_again(tmp_path, disk, monkeypatch):
+    config, values = replace(CONFIG, segment_bytes=8 * BLOCK), [b"first", b"x" * 3 * BLOCK]
+    machine = Machine(tmp_path, config)
+    write(machine, A0, *values)
+    machine.kill()
+    segment, pwrite = tmp_path / "a" / str(A0) / SEGMENT, os.pwrite
+    disk.spoil(segment, 1)
+
+    def heal(fd, data, position):
+        if position <= BLOCK and position + len(data) >= 2 * BLOCK:
+            disk.pages.pop(os.fstat(fd).st_ino, None)
+        return pwrite(fd, data, position)
+
+    monkeypatch.setattr(os, "pwrite", heal)
+    machine = Machine(tmp_path, config)
+    assert not machine.failed
+    assert [value for _, value in contents(machine.manager.get_log(A0))] == values
+    machine.kill()
+
+
+def test_an_unreadable_page_before_the_pieces_is_a_known_loss(crashed, disk):
+    disk.spoil(crashed.segment, 0)
+    machine = Machine(crashed.root)
+    machine.kill()
+    assert (machine.failed, crashed.alarms) == ([], (True, True))
 
 
 @pytest.mark.parametrize("change", ["shorter", "another prefix", "other batches", "gone"])
