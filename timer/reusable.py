@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 
-logger = logging.getLogger("timer.purgatory")
+logger = logging.getLogger("timer.reusable")
 
 _NEVER: Final = 1 << 62
 _PURGE_MS: Final = 1_000

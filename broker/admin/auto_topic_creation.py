@@ -20,7 +20,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.clock import Clock
 from odradek.timer.news import News
 
-logger = logging.getLogger("broker.topics.auto_topic_creation")
+logger = logging.getLogger("broker.admin.auto_topic_creation")
 
 _OF_THE_MOMENT = (ErrorCode.INVALID_REPLICATION_FACTOR, ErrorCode.UNKNOWN_SERVER_ERROR)
 """Failures that may be of this broker alone: it has not been told of the others, or ZooKeeper is away."""

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from odradek.controller.topics.admin import AdminZkClient
     from odradek.controller.zk.client import ZkClient
 
-logger = logging.getLogger("broker.config.admin")
+logger = logging.getLogger("broker.admin.configs")
 
 SET, DELETE, APPEND, SUBTRACT = 0, 1, 2, 3
 TOPIC_RESOURCE, BROKER_RESOURCE, LOGGER_RESOURCE, CLIENT_METRICS_RESOURCE = 2, 4, 8, 16

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
     from odradek.controller.topics.admin import AdminZkClient
 
-logger = logging.getLogger("broker.topics.topic_admin")
+logger = logging.getLogger("broker.admin.topics")
 
 _BACKOFF_MS = Backoff(10, 250)
 _WAITING_SHARE = 0.8

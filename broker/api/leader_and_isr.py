@@ -27,7 +27,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrRequest, LeaderAndIsrResponse
 from odradek.network.protocol.replica_tags import PlannedChanges, Reports, carried, tags_of
 
-logger = logging.getLogger("broker.replication.become_leader_or_follower")
+logger = logging.getLogger("broker.api.leader_and_isr")
 
 
 def _error_form(call: Call[LeaderAndIsrRequest], code: ErrorCode, message: str | None) -> LeaderAndIsrResponse:

@@ -40,7 +40,7 @@ from odradek.log.management.manager import LogManager
 from odradek.network.server.socket_server import SocketServer
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.assembly.features")
+logger = logging.getLogger("broker.assembly.cluster")
 
 _NEEDS = {KAFKA4: "inter.broker.protocol.version 3.9", TIERED_STORAGE: "remote.log.storage.system.enable=true"}
 

@@ -22,8 +22,7 @@ from odradek.timer.executor import Executor
 from odradek.timer.news import News
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.config.change_listener")
-_retention_logger = logging.getLogger("log.management.maintenance")
+logger = logging.getLogger("broker.assembly.deletion_checks")
 
 _WAIT_MS: Final = 5_000
 _DECIDING_KEYS: Final = ("log.retention.", "log.cleanup.", "log.cleaner.")
@@ -126,7 +125,7 @@ class DefaultRetention:
         if self._is_chosen(tp.topic):
             return False
         if self._logged.setdefault((tp.topic, topic_id), first := object()) is first:
-            _retention_logger.info(
+            logger.info(
                 "keeping records of topic %s that Kafka would delete, since they are older than the default retention "
                 "time; to have them deleted, set the topic's retention.ms or %s=true",
                 tp.topic, SWITCH,

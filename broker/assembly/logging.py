@@ -16,7 +16,7 @@ from odradek.broker.monitoring.logging.files import FileSettings, LogFiles
 from odradek.broker.monitoring.logging.formats import formatter
 from odradek.broker.monitoring.logging.request_log import REQUEST_LOGGER
 
-logger = logging.getLogger("broker.logging.wiring")
+logger = logging.getLogger("broker.assembly.logging")
 
 DEFAULT_LEVEL = "INFO"
 # Of what is loud at INFO and says little, only warnings; a log4j.properties may say otherwise.

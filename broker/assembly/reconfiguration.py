@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from odradek.network.server.socket_server import SocketServer
     from odradek.timer.scheduler import BackgroundScheduler
 
-logger = logging.getLogger("broker.config.reconfiguration")
+logger = logging.getLogger("broker.assembly.reconfiguration")
 
 _UNCLEAN = "unclean.leader.election.enable"
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-logger = logging.getLogger("broker.stopping")
+logger = logging.getLogger("broker.assembly.stopping")
 
 
 class Started:

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
     from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.telemetry.wiring")
+logger = logging.getLogger("broker.assembly.telemetry")
 
 _EXPIRY_CHECK_MS = 10_000
 

@@ -12,7 +12,7 @@ from odradek.controller.zk.znodes.access import ZnodeAccess
 from odradek.controller.zk.znodes.full_brokers import write_fullness
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.server")
+logger = logging.getLogger("broker.cluster.fullness")
 
 _RETRY_MS: Final = 1_000
 _UNKNOWN: Final = -1

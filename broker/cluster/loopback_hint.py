@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
     from odradek.network.server.connections.connection_info import ConnectionInfo
 
-logger = logging.getLogger("broker.server")
+logger = logging.getLogger("broker.cluster.loopback_hint")
 
 _MAX_HOSTS = 1_000
 

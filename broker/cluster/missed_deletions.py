@@ -17,7 +17,7 @@ from odradek.controller.zk.znodes.payloads import PayloadError
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.cluster.metadata_cache")
+logger = logging.getLogger("broker.cluster.missed_deletions")
 
 RETRY_MS = 1_000
 

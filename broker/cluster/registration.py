@@ -20,7 +20,7 @@ from odradek.log.errors import LogError
 from odradek.log.files.meta_properties import read_meta_properties
 from odradek.timer.clock import Clock, pause
 
-logger = logging.getLogger("broker.registration")
+logger = logging.getLogger("broker.cluster.registration")
 
 MARGIN_MS = 6_000
 """ZooKeeper ends sessions at its own ticks (3 s as it comes), and the new process may be quicker than the last ping."""

@@ -19,7 +19,7 @@ from odradek.controller.zk.znodes.access import expect
 from odradek.controller.zk.znodes.payloads import PayloadError, TopicZnode, decode_topic
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.cluster.metadata_cache")
+logger = logging.getLogger("broker.cluster.stored_topics")
 
 RECHECK_MS = 1_000
 

@@ -20,7 +20,7 @@ from odradek.network.tls.stores import TlsConfigError
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
 
-logger = logging.getLogger("broker.security.listeners")
+logger = logging.getLogger("broker.config.self_handshake")
 
 _ROUNDS = 4
 # OpenSSL's codes for the results of a verification.

@@ -10,7 +10,7 @@ from odradek.broker.config.keys.definition import ConfigError, ForbiddenConfigEr
 from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
-logger = logging.getLogger("broker.tiering")
+logger = logging.getLogger("broker.config.tiering")
 
 SWITCH = "remote.log.storage.system.enable"
 STORE = "odradek.remote.store"

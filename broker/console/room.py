@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from odradek.timer.chance import Chance
     from odradek.timer.clock import Clock
 
-logger = logging.getLogger("broker.http.console.room")
+logger = logging.getLogger("broker.console.room")
 
 _TYPES = {
     "html": "text/html; charset=utf-8",

@@ -22,7 +22,7 @@ from odradek.broker.quotas.limits import Limits, Share
 from odradek.controller.zk.znodes import paths
 from odradek.network.inputs.plugins import make_configured
 
-logger = logging.getLogger("broker.quotas.own_limits")
+logger = logging.getLogger("broker.quotas.callback")
 
 
 class OwnLimits(Limits):

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from odradek.timer.clock import Clock
     from odradek.timer.metrics import Metrics
 
-logger = logging.getLogger("broker.quotas.quotas")
+logger = logging.getLogger("broker.quotas.manager")
 
 CONNECTION_RATE = "connection_creation_rate"
 CALLBACK = "client.quota.callback.class"

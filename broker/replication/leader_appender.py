@@ -27,7 +27,7 @@ from odradek.log.records.validation.batch_checks import check_batch, check_own
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 
-logger = logging.getLogger("broker.replication.replica_manager")
+logger = logging.getLogger("broker.replication.leader_appender")
 
 _COORDINATOR: Final = AppendOrigin.COORDINATOR
 _NONE: Final = ErrorCode.NONE

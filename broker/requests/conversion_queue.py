@@ -29,7 +29,7 @@ from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock
 from odradek.timer.worker import Worker, Workers
 
-logger = logging.getLogger("broker.fetching.conversion_queue")
+logger = logging.getLogger("broker.requests.conversion_queue")
 
 MAX_WAITING = 100
 """Answers. A client waits for one before it asks for the next, so this is about how many old consumers there may be."""

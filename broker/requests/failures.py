@@ -15,7 +15,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError, 
 from odradek.network.server.requests.refusal import refusal
 from odradek.network.server.requests.request import Request
 
-logger = logging.getLogger("broker.requests.dispatcher")
+logger = logging.getLogger("broker.requests.failures")
 
 TOO_MANY_ENTRIES = f"has more than {MAX_ENTRIES:,} entries, such as topics and partitions; split it"
 

@@ -31,7 +31,7 @@ from odradek.network.sasl.scram_credential import (
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock
 
-logger = logging.getLogger("broker.security.tokens.manager")
+logger = logging.getLogger("broker.security.delegation_tokens")
 
 VERSION = 3
 _READ_VERSIONS = (1, 2, 3)

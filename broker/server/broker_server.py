@@ -94,7 +94,7 @@ from odradek.timer.worker import Workers
 if TYPE_CHECKING:
     from odradek.log.remote.store.interface import Store
 
-logger = logging.getLogger("broker.server")
+logger = logging.getLogger("broker.server.broker_server")
 
 _ZOOKEEPER = "ZooKeeper client"
 

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from odradek.timer.clock import Clock
 from odradek.timer.worker import Worker
 
-logger = logging.getLogger("broker.server")
+logger = logging.getLogger("broker.server.departure")
 
 LEAVE_MS = 2_000
 """After the listeners have closed."""

@@ -35,7 +35,7 @@ from odradek.platform.compiled import slower_notice
 from odradek.timer.pacing import Pacer, begin_pacing
 from odradek.timer.worker import Worker
 
-logger = logging.getLogger("broker.server_process")
+logger = logging.getLogger("broker.server.process")
 
 _GC_THRESHOLDS = (20_000, 4, 200)
 """Requests make few cycles. A collection of the middle generation walks at most 120,000 objects, in about 20 ms."""

@@ -29,7 +29,7 @@ from odradek.log.directory.life_note import LifeNote, boot_id
 from odradek.timer.clock import Clock, pause
 from odradek.timer.worker import Worker
 
-logger = logging.getLogger("broker.registration")
+logger = logging.getLogger("broker.server.succession")
 
 CRASH_LOOP_MS = 60_000
 END_MS = 3_000

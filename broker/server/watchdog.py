@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from odradek.controller.zk.kazoo.session import KazooSession
     from odradek.timer.worker import Workers
 
-logger = logging.getLogger("broker.watchdog")
+logger = logging.getLogger("broker.server.watchdog")
 
 WATCH_MS = 1_000
 STOP_GRACE_MS = 25_000

@@ -12,7 +12,7 @@ from odradek.broker.share_partitions.sessions import ShareSession
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 from odradek.timer.purgatory import DelayedOperation
 
-logger = logging.getLogger("broker.share.delayed_share_fetch")
+logger = logging.getLogger("broker.share_partitions.delayed_fetch")
 
 Results = dict[ShareKey, Acquired | ApiError]
 """Of the partitions that have records or an error."""

@@ -26,7 +26,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 from odradek.timer.lasting import Lasting
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.share.state_sync")
+logger = logging.getLogger("broker.share_partitions.state_sync")
 
 RETRY_MS = 500
 _PATIENCE_MS = 2 * RETRY_MS

@@ -16,7 +16,7 @@ from odradek.log.remote.store.probe import UnsuitableStore, probe
 from odradek.timer.clock import Clock
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.tiering")
+logger = logging.getLogger("broker.tiering.broker_store")
 
 START_WAIT_MS = 5_000
 

@@ -21,7 +21,7 @@ from odradek.log.remote.remote_logs import RemoteLogs
 from odradek.log.remote.store.layout import INTENTS, Place, data_prefix, id_text, places, topics_with_data
 from odradek.timer.clock import Clock
 
-logger = logging.getLogger("broker.tiering")
+logger = logging.getLogger("broker.tiering.deleted_topics")
 
 RECORD_MS = 600_000
 """How long the id of a topic without objects stays recorded, in case a request of its last leader lands late."""

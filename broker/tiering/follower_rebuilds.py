@@ -27,7 +27,7 @@ from odradek.network.protocol.errors import ApiError, ProtocolError
 from odradek.timer.clock import Clock
 from odradek.timer.news import News
 
-logger = logging.getLogger("broker.tiering")
+logger = logging.getLogger("broker.tiering.follower_rebuilds")
 
 MAX_THREADS = 4
 METERS = _REQUESTS, _ERRORS = "BuildRemoteLogAuxStateRequestsPerSec", "BuildRemoteLogAuxStateErrorsPerSec"

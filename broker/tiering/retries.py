@@ -12,7 +12,7 @@ from odradek.log.remote.intent import Contradiction
 from odradek.log.remote.store.interface import StoreError
 from odradek.timer.backoff import Backoff
 
-logger = logging.getLogger("broker.tiering")
+logger = logging.getLogger("broker.tiering.retries")
 
 
 class Retries:

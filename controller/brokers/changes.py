@@ -27,7 +27,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrResponse
 from odradek.network.protocol.replica_tags import Reports, carried
 
-logger = logging.getLogger("controller.broker_changes")
+logger = logging.getLogger("controller.brokers.changes")
 
 
 class BrokerChanges:

@@ -20,7 +20,7 @@ from odradek.controller.zk.ops import Code
 from odradek.controller.zk.znodes.payloads import NO_LEADER, PartitionState
 from odradek.log.topic_partition import TopicPartition
 
-logger = logging.getLogger("controller.missed_returns")
+logger = logging.getLogger("controller.brokers.missed_returns")
 
 
 def make_up_for(context: ControllerContext, zk: ZkClient, written: Mapping[TopicPartition, int]) -> None:

@@ -11,7 +11,7 @@ from odradek.controller.zk.znodes.brokers import BrokerIdInUseError
 if TYPE_CHECKING:
     from odradek.timer.scheduler import ScheduledTask, Scheduler
 
-logger = logging.getLogger("controller.registration")
+logger = logging.getLogger("controller.brokers.registration")
 
 RETRY_MS = 500
 

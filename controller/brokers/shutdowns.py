@@ -20,7 +20,7 @@ from odradek.controller.zk.znodes.payloads import PartitionState
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
-logger = logging.getLogger("controller.broker_changes")
+logger = logging.getLogger("controller.brokers.shutdowns")
 
 UNKNOWN_BROKER_EPOCH = -1
 

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from odradek.timer.clock import Clock
     from odradek.timer.metrics import Metrics
 
-logger = logging.getLogger("controller.channel_manager")
+logger = logging.getLogger("controller.channel.manager")
 
 RETRY_BACKOFF_MS = 100
 

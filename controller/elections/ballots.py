@@ -24,7 +24,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.replica_tags import Doubt, Report
 from odradek.timer.lasting import Lasting
 
-logger = logging.getLogger("controller.partition_state_machine")
+logger = logging.getLogger("controller.elections.ballots")
 
 _PATIENCE_MS: Final = 30_000
 

@@ -50,7 +50,7 @@ from odradek.network.protocol.replica_tags import (
 )
 from odradek.timer.metrics import NULL_METRICS, Metrics
 
-logger = logging.getLogger("controller.election_requests")
+logger = logging.getLogger("controller.events.drains")
 
 _ANNOUNCE_MS: Final = 250
 LIMIT_MS: Final = 1_500

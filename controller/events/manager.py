@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from odradek.timer.clock import Clock
     from odradek.timer.metrics import Histogram, Metrics
 
-logger = logging.getLogger("controller.event_manager")
+logger = logging.getLogger("controller.events.manager")
 
 CLOSE_TIMEOUT_MS = 10_000
 _MS = 1_000_000

@@ -20,7 +20,7 @@ from odradek.controller.zk.znodes.payloads import NO_LEADER, PartitionState, Pay
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
-logger = logging.getLogger("controller.election_requests")
+logger = logging.getLogger("controller.partitions.election_requests")
 
 
 class ElectionType(Enum):

@@ -24,7 +24,7 @@ from odradek.network.protocol.messages.alter_partition import (
 from odradek.network.protocol.replica_tags import MARK, Guidance, Reports, carried, tags_of
 from odradek.network.protocol.uuids import ZERO_UUID
 
-logger = logging.getLogger("controller.isr_changes")
+logger = logging.getLogger("controller.partitions.isr_changes")
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from odradek.controller.events.reply import Reply
 from odradek.controller.events.series import Series
 from odradek.log.topic_partition import TopicPartition
 
-logger = logging.getLogger("controller.election_requests")
+logger = logging.getLogger("controller.partitions.preferred")
 
 R = TypeVar("R")
 Elect = Callable[[list[TopicPartition]], Mapping[TopicPartition, R]]

@@ -37,7 +37,7 @@ from odradek.controller.zk.znodes.payloads import PartitionState, PayloadError, 
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
-logger = logging.getLogger("controller.reassignment")
+logger = logging.getLogger("controller.partitions.reassignment")
 
 # The target of one partition; None cancels.
 Targets = Mapping[TopicPartition, "Sequence[int] | None"]

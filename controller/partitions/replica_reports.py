@@ -22,7 +22,7 @@ from odradek.controller.zk.znodes.payloads import NO_LEADER, PartitionState
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.replica_tags import EpochWish, History, Report, Reports
 
-logger = logging.getLogger("controller.broker_changes")
+logger = logging.getLogger("controller.partitions.replica_reports")
 
 _VALID_MS: Final = 5_000
 """No report says that a stall has ended."""

@@ -23,7 +23,7 @@ from odradek.controller.zk.znodes.restore_mark import RESTORE_MARK
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.plurals import counted
 
-logger = logging.getLogger("controller.controller")
+logger = logging.getLogger("controller.partitions.restores")
 
 
 def void_declared(core: ControllerCore, written: Mapping[TopicPartition, int]) -> Mapping[TopicPartition, int]:

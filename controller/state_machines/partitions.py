@@ -34,7 +34,7 @@ from odradek.controller.zk.znodes.payloads import NO_LEADER, PartitionState
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.sharing import shared
 
-logger = logging.getLogger("controller.partition_state_machine")
+logger = logging.getLogger("controller.state_machines.partitions")
 
 # An election rule: the current states of some partitions -> the outcome of each.
 Rule = Callable[[dict[TopicPartition, PartitionState]], dict[TopicPartition, "Election | Exception"]]

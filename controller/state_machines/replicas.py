@@ -24,7 +24,7 @@ from odradek.controller.zk.znodes.access import ControllerMovedError
 from odradek.controller.zk.znodes.payloads import NO_LEADER, PartitionState
 from odradek.log.topic_partition import TopicPartition
 
-logger = logging.getLogger("controller.replica_state_machine")
+logger = logging.getLogger("controller.state_machines.replicas")
 
 
 class ReplicaStateMachine:

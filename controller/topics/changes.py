@@ -20,7 +20,7 @@ from odradek.controller.zk.znodes.payloads import TopicZnode
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.uuids import new_uuid
 
-logger = logging.getLogger("controller.topic_changes")
+logger = logging.getLogger("controller.topics.changes")
 
 
 class TopicChanges:

@@ -17,7 +17,7 @@ from odradek.controller.topics.untold import untold_among
 from odradek.controller.topics.young import end_youth
 from odradek.controller.zk.znodes.paths import DELETED_TOPIC_IDS
 
-logger = logging.getLogger("controller.topic_deletion")
+logger = logging.getLogger("controller.topics.deletion")
 
 
 class TopicDeletion:

@@ -14,7 +14,7 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.segments.file_records import MAX_FILE_SIZE
 from odradek.timer.clock import Clock
 
-logger = logging.getLogger("log.cleaner.cleaner_threads")
+logger = logging.getLogger("log.cleaner.loans")
 
 RETRY_MS: Final = 300_000
 _SYNCS_PER_RESERVE: Final = 16

@@ -23,7 +23,7 @@ from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.throttler import Throttler
 from odradek.timer.worker import OnError, Worker, Workers
 
-logger = logging.getLogger("log.cleaner.cleaner_threads")
+logger = logging.getLogger("log.cleaner.threads")
 
 MIN_MAP_BYTES_PER_THREAD = 1024 * 1024
 MAX_MAP_BYTES_PER_THREAD = 2**31 - 1

@@ -46,8 +46,7 @@ from odradek.log.segments.salvage import (
 from odradek.log.segments.segment import MAX_RELATIVE_OFFSET, LogSegment
 from odradek.log.segments.time_index import TimestampOffset
 
-logger = logging.getLogger("log.truncation")
-_recovery_logger = logging.getLogger("log.management.recovery")
+logger = logging.getLogger("log.deletion.cuts")
 
 
 # ---- an open log
@@ -381,7 +380,7 @@ def cut_segment(
 ) -> None:
     """End a scanned segment after `intact`. `before_cut` is called while the invalid bytes, if any, are still there."""
     if cut := segment.size - intact.size:
-        _recovery_logger.warning("%s: truncating %d bytes after the last complete batch", segment.path, cut)
+        logger.warning("%s: truncating %d bytes after the last complete batch", segment.path, cut)
         if not is_in_tail or not is_torn_write(segment.records, intact.size, segment.config.max_message_bytes):
             salvage_tail(segment.records, intact.size)
         if before_cut is not None:

@@ -22,7 +22,7 @@ from odradek.platform.files import HeldError, waiting_at_most
 if TYPE_CHECKING:
     from odradek.log.partition.partition_log import PartitionLog
 
-logger = logging.getLogger("log.management.deletion")
+logger = logging.getLogger("log.deletion.directories")
 
 PATIENCE_MS = 500
 """For the holder of a file, which is usually a virus scanner or a read that is about to end."""

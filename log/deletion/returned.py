@@ -27,7 +27,7 @@ from odradek.log.segments.salvage import salvage_file, salvaged_names
 from odradek.log.segments.segment import LogSegment
 from odradek.platform.disk import watched
 
-logger = logging.getLogger("log.files.salvage")
+logger = logging.getLogger("log.deletion.returned")
 
 
 def keep_undeleted(log: PartitionLog, removed: Sequence[LogSegment], end_offset: int) -> None:

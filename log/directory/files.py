@@ -23,7 +23,7 @@ from odradek.platform.disk import full_sync, watched_close
 from odradek.platform.files import fs, locks
 from odradek.timer.traced_lock import TracedLock
 
-logger = logging.getLogger("log.management.log_dir")
+logger = logging.getLogger("log.directory.files")
 
 EMBEDDED_ZOOKEEPER = "embedded-zookeeper"
 """Where a container keeps the data of its own ZooKeeper: the log directory may be the root of its only volume."""

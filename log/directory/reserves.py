@@ -36,7 +36,7 @@ from odradek.timer.executor import Work
 from odradek.timer.news import News
 from odradek.timer.worker import Worker
 
-logger = logging.getLogger("log.management.manager")
+logger = logging.getLogger("log.directory.reserves")
 
 _FASTEST_BYTES_PER_MS: Final = 4 << 20
 _BUSY_MS, _IDLE_MS, _LONGEST_MS = 5, 100, 1_000

@@ -24,7 +24,7 @@ from odradek.timer.worker import Worker, Workers
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock
 
-logger = logging.getLogger("log.management.manager")
+logger = logging.getLogger("log.directory.watch")
 
 _Deferred = deque[tuple[Work, tuple[TracedLock, ...]]]
 

@@ -22,7 +22,7 @@ from odradek.platform.files import fs, read_bytes
 from odradek.timer.sharing import shared
 from odradek.timer.traced_lock import TracedLock
 
-logger = logging.getLogger("log.management.loader")
+logger = logging.getLogger("log.files.checkpoint")
 
 T = TypeVar("T")
 _NUMBER = re.compile(r"[+-]?[0-9]{1,20}")

@@ -25,7 +25,7 @@ from odradek.log.segments.segment import LogSegment
 from odradek.log.segments.time_index import TimestampOffset
 from odradek.platform.disk import watched
 
-logger = logging.getLogger("log.partition_log")
+logger = logging.getLogger("log.integrity.scrubbing")
 
 Steps = Generator[Intact | Broken, None, SegmentCheck | None]
 

@@ -33,7 +33,7 @@ from odradek.platform.page_cache import is_cached
 from odradek.timer.metrics import Metrics
 from odradek.timer.worker import Worker, Workers
 
-logger = logging.getLogger("log.scrubber")
+logger = logging.getLogger("log.management.scrubber")
 
 POSITION_FILE = ".odradek_scrub"
 _STEP_BYTES = 1 << 18

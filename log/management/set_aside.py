@@ -33,7 +33,7 @@ from odradek.log.segments.salvage import SALVAGED_SUFFIX, salvaged_names
 from odradek.platform.disk import full_sync, watched
 from odradek.platform.files import fs
 
-logger = logging.getLogger("log.files.salvage")
+logger = logging.getLogger("log.management.set_aside")
 
 _SUPERSEDED = ".superseded" + SALVAGED_SUFFIX
 _UNFINISHED = DELETED_SUFFIX

@@ -56,7 +56,7 @@ from odradek.log.segments.segment import LogSegment, delete_segment_files
 from odradek.platform.disk import watched
 from odradek.platform.files import fs
 
-logger = logging.getLogger("log.management.repair")
+logger = logging.getLogger("log.management.splice")
 
 Batch = RecordBatch | LegacyBatch
 

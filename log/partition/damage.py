@@ -31,7 +31,7 @@ from odradek.log.partition.missing import Missing, MissingRanges
 from odradek.log.partition.state import LogBase
 from odradek.log.segments.segment import LogSegment
 
-logger = logging.getLogger("log.partition_log")
+logger = logging.getLogger("log.partition.damage")
 
 
 def damage_of(log: LogBase) -> list[Damage]:

@@ -23,7 +23,7 @@ from odradek.log.records.batch import CONTROL_MASK, MAX_INT32, TRANSACTIONAL_MAS
 from odradek.log.records.validation.appends import Produced, scan_replicated
 from odradek.log.segments.segment import MAX_RELATIVE_OFFSET
 
-logger = logging.getLogger("log.appends")
+logger = logging.getLogger("log.partition.follower_appends")
 
 _OF_TRANSACTIONS: Final = TRANSACTIONAL_MASK | CONTROL_MASK
 _new: Final = tuple.__new__

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from odradek.log.files.checkpoint import CheckpointFile, parse_integer
 from odradek.timer.traced_lock import TracedLock
 
-logger = logging.getLogger("log.leader_epoch")
+logger = logging.getLogger("log.partition.leader_epoch")
 
 LEADER_EPOCH_CHECKPOINT = "leader-epoch-checkpoint"
 UNDEFINED_EPOCH = -1

@@ -19,7 +19,7 @@ from odradek.log.partition.start import events
 from odradek.log.partition.start.machine import Effect
 from odradek.log.partition.start.owner import take
 
-logger = logging.getLogger("log.partition_log")
+logger = logging.getLogger("log.partition.offsets")
 
 
 class LogOffsets(LogDurability):

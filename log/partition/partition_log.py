@@ -35,7 +35,7 @@ from odradek.log.segments.txn_index import AbortedTxn
 if TYPE_CHECKING:
     from odradek.log.segments.segment import LogSegment
 
-logger = logging.getLogger("log.partition_log")
+logger = logging.getLogger("log.partition.partition_log")
 
 _LOG_END, _TXN_COMMITTED = FetchIsolation.LOG_END, FetchIsolation.TXN_COMMITTED
 

@@ -37,7 +37,7 @@ from odradek.timer.traced_lock import TracedLock
 if TYPE_CHECKING:
     from odradek.log.segments.segment import LogSegment
 
-logger = logging.getLogger("log.partition_log")
+logger = logging.getLogger("log.partition.state")
 
 T = TypeVar("T")
 

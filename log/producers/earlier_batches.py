@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from odradek.log.segments.collection import LogSegments
     from odradek.log.segments.segment import LogSegment
 
-logger = logging.getLogger("log.earlier_batches")
+logger = logging.getLogger("log.producers.earlier_batches")
 
 MAX_INDEX_ENTRIES = 64
 """How far to look back, in entries of the offset index, each segment counting as one more."""

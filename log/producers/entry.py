@@ -28,7 +28,7 @@ from odradek.log.records.batch import (
 from odradek.log.records.record import ControlType, EndTxnMarker, marker_of
 from odradek.log.topic_partition import TopicPartition
 
-logger = logging.getLogger("log.producer_entry")
+logger = logging.getLogger("log.producers.entry")
 
 NUM_BATCHES_TO_RETAIN = 5
 """How many of a producer's last batches are remembered, so that a retry is known as such."""

@@ -42,7 +42,7 @@ from odradek.platform.disk import full_sync, watched
 from odradek.timer.clock import Clock
 from odradek.timer.pacing import paced
 
-logger = logging.getLogger("log.producer_state")
+logger = logging.getLogger("log.producers.state")
 
 LATE_TRANSACTION_BUFFER_MS = 300_000
 _MAX_SORTED = 10_000

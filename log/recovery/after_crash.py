@@ -24,7 +24,7 @@ from odradek.log.segments.collection import LogSegments
 from odradek.log.segments.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
 from odradek.log.segments.time_index import TimestampOffset
 
-logger = logging.getLogger("log.management.recovery")
+logger = logging.getLogger("log.recovery.after_crash")
 
 _READ_BYTES = 1 << 20
 

@@ -37,7 +37,7 @@ from odradek.log.segments.salvage import SALVAGED_SUFFIX, salvage_tail
 from odradek.log.segments.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
 from odradek.platform.disk import watched
 
-logger = logging.getLogger("log.management.loader")
+logger = logging.getLogger("log.recovery.load_checks")
 
 _CUT_PAGES = 4
 """Unreadable pages at the end of a log that may be cut. They cannot be saved, so more of them fail the directory."""

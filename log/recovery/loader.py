@@ -67,7 +67,7 @@ from odradek.platform.disk import watched
 from odradek.platform.files import fs
 from odradek.timer.sharing import shared
 
-logger = logging.getLogger("log.management.loader")
+logger = logging.getLogger("log.recovery.loader")
 
 T = TypeVar("T")
 

@@ -22,7 +22,7 @@ from odradek.log.recovery.loader import LoadOptions
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock
 
-logger = logging.getLogger("log.management.log_dir_loading")
+logger = logging.getLogger("log.recovery.log_dir_loading")
 
 T = TypeVar("T")
 R = TypeVar("R")

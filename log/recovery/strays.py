@@ -37,7 +37,7 @@ from odradek.platform import IS_WINDOWS
 from odradek.platform.files import HeldError, fs, waiting_at_most
 from odradek.timer.chance import Chance
 
-logger = logging.getLogger("log.management.strays")
+logger = logging.getLogger("log.recovery.strays")
 
 
 class Assignment(NamedTuple):

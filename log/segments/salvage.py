@@ -20,7 +20,7 @@ from odradek.log.segments.split import copy_range
 from odradek.platform.disk import watched, watched_read
 from odradek.platform.files import fs
 
-logger = logging.getLogger("log.files.salvage")
+logger = logging.getLogger("log.segments.salvage")
 
 SALVAGED_SUFFIX = ".salvaged"
 _COMMITTED = re.compile(r"\.committed-([0-9]+)-([0-9]+)\.salvaged$")

@@ -20,7 +20,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-logger = logging.getLogger("network.server.processor")
+logger = logging.getLogger("network.server.event_loop")
 
 _Call = tuple[Callable[..., None], tuple[Any, ...]]
 

@@ -33,7 +33,7 @@ from odradek.processes import settings
 from odradek.processes.count import numbers_on_disk
 from odradek.processes.settings import log_dirs_of
 
-logger = logging.getLogger("processes")
+logger = logging.getLogger("processes.roster")
 _LEFT_OUT = ".left-out"
 _OF_LISTENERS = (*LISTENER_KEYS, "listener.name.", "ssl.", "sasl.")
 

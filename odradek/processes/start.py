@@ -32,7 +32,7 @@ from odradek.processes.supervisor import Supervisor
 from odradek.timer.clock import SystemClock
 from odradek.timer.executor import ThreadExecutor
 
-logger = logging.getLogger("processes")
+logger = logging.getLogger("processes.start")
 
 
 @dataclass(frozen=True)

@@ -23,7 +23,7 @@ from odradek.processes.messages import Order, Phase, Reply, Report
 from odradek.processes.probes import Probes
 from odradek.timer.clock import Clock
 
-logger = logging.getLogger("processes")
+logger = logging.getLogger("processes.supervisor")
 
 _STEP_MS = 200
 _SILENT_MS = 5_000

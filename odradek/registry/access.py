@@ -24,7 +24,7 @@ from odradek.registry.names import split
 from odradek.schemas.registry.subjects import acl_topic
 from odradek.timer.clock import Clock
 
-logger = logging.getLogger("registry")
+logger = logging.getLogger("registry.access")
 
 SESSION_MS = 1_000
 """How long a login and its permissions are remembered, and so how long a deleted user is still served."""

@@ -19,7 +19,7 @@ from odradek.registry.settings import Change
 from odradek.registry.state import State
 from odradek.schemas.protobuf.dialect import declared_paths, spells_map_entries
 
-logger = logging.getLogger("registry")
+logger = logging.getLogger("registry.comparisons")
 
 _NO_FAULTS: frozenset[str] = frozenset()
 _WITHHELD = "The reasons are withheld, because they need Describe on every subject that the two schemas refer to"

@@ -19,7 +19,7 @@ from odradek.registry.records import ids_record
 from odradek.registry.state import State
 from odradek.registry.topic import SchemasTopic, TopicLostError
 
-logger = logging.getLogger("registry")
+logger = logging.getLogger("registry.highest_ids")
 
 SUFFIX = "-highest-ids"
 _REFUSALS = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.INVALID_REPLICATION_FACTOR, ErrorCode.POLICY_VIOLATION)

@@ -30,7 +30,7 @@ from odradek.registry.store import Store
 from odradek.registry.topic import SchemasTopic
 from odradek.timer.chance import SystemChance
 
-logger = logging.getLogger("registry")
+logger = logging.getLogger("registry.server")
 
 _LOGIN_THREADS = 4
 _SHUTDOWN_S = 3

@@ -11,7 +11,7 @@ from odradek.registry import records
 from odradek.registry.names import context_of, qualified, split
 from odradek.registry.records import Json, Key, Record, Schema, Version, Writer, field
 
-logger = logging.getLogger("registry")
+logger = logging.getLogger("registry.state")
 
 K = TypeVar("K")
 

@@ -27,7 +27,7 @@ from odradek.registry.settings import Change
 from odradek.registry.state import State
 from odradek.registry.topic import SchemasTopic, TopicLostError, UnsafePolicyError
 
-logger = logging.getLogger("registry")
+logger = logging.getLogger("registry.store")
 T = TypeVar("T")
 CATCH_UP_MS = 10_000
 POLICY_INTERVAL_S = 30

@@ -23,7 +23,7 @@ from odradek.spark_jobs.options.read import EARLIEST, ReadOptions
 from odradek.timer.clock import Clock, pause
 from odradek.timer.lasting import Lasting
 
-logger = logging.getLogger("spark_jobs.fetcher")
+logger = logging.getLogger("spark_jobs.connector.fetcher")
 
 
 @dataclass(frozen=True, slots=True)

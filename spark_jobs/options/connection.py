@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from odradek.network.socket_wrappers import SocketWrapper
     from odradek.timer.clock import Clock
 
-logger = logging.getLogger("spark_jobs.connection")
+logger = logging.getLogger("spark_jobs.options.connection")
 
 BOOTSTRAP = "kafka.bootstrap.servers"
 CLIENT_ID = "odradek-spark"

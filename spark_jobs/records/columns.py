@@ -19,7 +19,7 @@ from odradek.spark_jobs.records.column_loops import Fields, find_headers
 
 Int64s = npt.NDArray[np.int64]
 
-logger = logging.getLogger("spark_jobs.decode")
+logger = logging.getLogger("spark_jobs.records.columns")
 
 _MAX_MILLISECONDS = (2**63 - 1) // 1000
 

@@ -14,7 +14,7 @@ from odradek.spark_jobs.connector.patches.interrupts import raise_if_stopped
 from odradek.spark_jobs.workers.contact import Contact
 from odradek.timer.clock import SystemClock
 
-logger = logging.getLogger("spark_jobs.schemas")
+logger = logging.getLogger("spark_jobs.schemas.outages")
 
 OUTAGE_TIMEOUT_MS = 120_000
 _waits = LongWaits(SystemClock(), logger.warning)

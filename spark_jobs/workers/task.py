@@ -13,7 +13,7 @@ from odradek.network.allocator import keep_freed_memory
 from odradek.platform.compiled import slower_notice
 from odradek.spark_jobs.workers.garbage import freeze_imports
 
-logger = logging.getLogger("spark_jobs.source")
+logger = logging.getLogger("spark_jobs.workers.task")
 
 _state = {"memory": False}
 

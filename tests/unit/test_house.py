@@ -6,6 +6,7 @@ A place that is missing from one of the lists here fails, and so does an entry t
 from __future__ import annotations
 
 import ast
+import re
 import sys
 from collections import Counter
 from pathlib import PurePosixPath
@@ -198,11 +199,12 @@ class TestProduct:
         folders = {PurePosixPath(file.parent.relative_to(unit)) for file in unit.rglob("test_*.py")}
         assert {str(each) for each in folders if not (ROOT / "odradek" / each).is_dir()} == {"benchmarks", "tooling"}
 
-    def test_loggers_are_named_explicitly(self) -> None:
-        """Logger names are public: they have no `odradek.` prefix, and stay when a module moves."""
-        assert [
-            each.path for each in product().values() if "getLogger(__name__)" in (ROOT / each.path).read_text()
-        ] == []
+    def test_a_logger_is_named_after_its_module(self) -> None:
+        """The name lacks the prefix `odradek.`, so it is not `__name__`."""
+        for each in product().values():
+            module = each.path.removeprefix("odradek/").removesuffix(".py").removesuffix("/__init__").replace("/", ".")
+            names = re.findall(r'= logging.getLogger\((".*"|__name__)\)', (ROOT / each.path).read_text())
+            assert names in ([], [f'"{module}"']), each.path
 
     def test_no_module_imports_a_private_name(self) -> None:
         """ruff checks the members of objects (SLF001), but not imports."""

@@ -29,7 +29,7 @@ from odradek.timer.clock import Clock
 from odradek.timer.executor import Executor, ThreadExecutor
 from odradek.timer.scheduler import BackgroundScheduler
 
-logger = logging.getLogger("broker.groups.offsets.removal")
+logger = logging.getLogger("broker.assembly.coordinators.groups")
 
 _THREADS = 2
 """A scheduler with several threads replaces those that are stuck behind a disk."""

@@ -17,7 +17,7 @@ from odradek.controller.zk.znodes.payloads import PayloadError
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.executor import ThreadExecutor
 
-logger = logging.getLogger("broker.assembly.share_groups")
+logger = logging.getLogger("broker.assembly.coordinators.share_groups")
 
 MAX_LOOKUPS = 1_000
 """Of each kind, running or waiting. One more finds nothing, as if nobody had answered."""

@@ -24,7 +24,7 @@ from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.topics.auto_topic_creation")
+logger = logging.getLogger("broker.assembly.coordinators.start")
 
 RETRY_MS = 1_000
 

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from odradek.timer.clock import Clock
     from odradek.timer.worker import Workers
 
-logger = logging.getLogger("broker.config.change_listener")
+logger = logging.getLogger("broker.config.dynamic.change_listener")
 
 _INVALID = "dynamic broker configs in ZooKeeper are invalid and are ignored: %s"
 

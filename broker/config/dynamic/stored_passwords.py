@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
     from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.config.stored_passwords")
+logger = logging.getLogger("broker.config.dynamic.stored_passwords")
 
 _DEFAULT_KEY_FACTORY: Final = "PBKDF2WithHmacSHA512"
 _KEY_FACTORIES: Final = {

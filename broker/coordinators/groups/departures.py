@@ -29,7 +29,7 @@ from odradek.network.server.connections.connection_info import ConnectionInfo
 from odradek.timer.clock import Clock
 from odradek.timer.timer import Timer
 
-logger = logging.getLogger("broker.groups.coordinator")
+logger = logging.getLogger("broker.coordinators.groups.departures")
 
 
 @dataclass(frozen=True)

@@ -35,7 +35,7 @@ from odradek.network.protocol.errors import ProtocolError
 from odradek.timer.clock import Clock
 from odradek.timer.pacing import paced
 
-logger = logging.getLogger("broker.groups.records.loader")
+logger = logging.getLogger("broker.coordinators.groups.loader")
 
 Loaded = Iterator[tuple[int, Group]]
 """Groups, each with the offset of the record that says that it exists."""

@@ -20,7 +20,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import NULL_METRICS, Metrics
 
-logger = logging.getLogger("broker.groups.metadata_manager")
+logger = logging.getLogger("broker.coordinators.groups.metadata_manager")
 
 _GROUP, _TYPE = "kafka.server", "group-coordinator-metrics"
 

@@ -25,7 +25,7 @@ from odradek.timer.clock import Clock
 from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.share.state.coordinator")
+logger = logging.getLogger("broker.coordinators.share.coordinator")
 
 _GROUP, _TYPE = "kafka.server", "share-coordinator-metrics"
 

@@ -13,7 +13,7 @@ from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.share.outbox")
+logger = logging.getLogger("broker.coordinators.share.outbox")
 
 RETRY_TIMEOUT_MS = 30_000
 BACKOFF_MS = Backoff(20, 1_000)

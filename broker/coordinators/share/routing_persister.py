@@ -31,7 +31,7 @@ from odradek.timer.lasting import Lasting
 from odradek.timer.news import AGAIN_MS, News
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.share.state.persister")
+logger = logging.getLogger("broker.coordinators.share.routing_persister")
 
 MAX_PARTITIONS_PER_REQUEST = 500
 

@@ -33,7 +33,7 @@ from odradek.timer.clock import Clock
 from odradek.timer.pacing import paced
 from odradek.timer.traced_lock import TracedLock
 
-logger = logging.getLogger("broker.share.state.shard")
+logger = logging.getLogger("broker.coordinators.share.shard")
 
 _SNAPSHOT_TYPE, _UPDATE_TYPE = b"\0\0", b"\0\1"
 _SNAPSHOT_EPOCH, _UPDATE_EPOCH = slice(10, 14), slice(6, 10)

@@ -36,7 +36,7 @@ from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.transactions.coordinator")
+logger = logging.getLogger("broker.coordinators.transactions.coordinator")
 
 COMMIT_CHECK_MS = Backoff(20, 640)
 """How often a load looks whether all is committed, less and less: a new leader's high watermark comes to its log end

@@ -32,7 +32,7 @@ from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.scheduler import ScheduledTask, Scheduler
 from odradek.timer.worker import Workers
 
-logger = logging.getLogger("broker.transactions.markers")
+logger = logging.getLogger("broker.coordinators.transactions.markers")
 
 REGROUP_INTERVAL_MS = 100
 _GROUP, _TYPE = "kafka.coordinator.transaction", "TransactionMarkerChannelManager"

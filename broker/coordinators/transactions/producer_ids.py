@@ -25,7 +25,7 @@ from odradek.timer.lasting import Lasting
 from odradek.timer.news import AGAIN_MS
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.transactions.producer_ids")
+logger = logging.getLogger("broker.coordinators.transactions.producer_ids")
 
 RETRY_BACKOFF_MS = 50
 PREFETCH_FRACTION = 0.9

@@ -37,7 +37,7 @@ from odradek.timer.clock import Clock
 from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.pacing import paced
 
-logger = logging.getLogger("broker.transactions.state_manager")
+logger = logging.getLogger("broker.coordinators.transactions.state_manager")
 
 Ids = dict[str, TransactionMetadata]
 

@@ -19,7 +19,7 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.timer.chance import Chance
 from odradek.timer.clock import Clock
 
-logger = logging.getLogger("broker.transactions.producer_ids")
+logger = logging.getLogger("broker.coordinators.transactions.used_ids")
 
 _IDS_PER_MS: Final = PRODUCER_ID_BLOCK_SIZE
 """More than a cluster can issue. The ids stay below 2**53, exact in JSON readers, until the year 2255."""

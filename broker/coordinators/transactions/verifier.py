@@ -25,7 +25,7 @@ from odradek.timer.clock import Clock, SystemClock
 from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.worker import Workers
 
-logger = logging.getLogger("broker.transactions.verifier")
+logger = logging.getLogger("broker.coordinators.transactions.verifier")
 
 _GROUP, _TYPE = "kafka.server", "AddPartitionsToTxnManager"
 

@@ -24,7 +24,7 @@ from odradek.broker.monitoring.http.messages import HttpRequest, HttpResponse
 from odradek.broker.monitoring.http.series import Read, Series, series_of
 from odradek.broker.monitoring.metrics import Metric, MetricName, MetricsRegistry, Part
 
-logger = logging.getLogger("broker.http.exposition")
+logger = logging.getLogger("broker.monitoring.http.exposition")
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 _SLICE = 500  # lines, about a millisecond if all have changed

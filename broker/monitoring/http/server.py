@@ -26,7 +26,7 @@ from odradek.platform.sockets import run_loop
 from odradek.timer.clock import SystemClock
 from odradek.timer.news import News
 
-logger = logging.getLogger("broker.http.server")
+logger = logging.getLogger("broker.monitoring.http.server")
 
 MAX_CONNECTIONS = 64
 MAX_HEAD_BYTES = 16 * 1024

@@ -24,7 +24,7 @@ from odradek.log.records.compression.codecs import Codec, decompress
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
 
-logger = logging.getLogger("broker.telemetry.telemetry")
+logger = logging.getLogger("broker.monitoring.telemetry.receiver")
 
 ACCEPTED_CODECS = (Codec.ZSTD, Codec.LZ4, Codec.GZIP, Codec.SNAPPY)
 """In the order of preference."""

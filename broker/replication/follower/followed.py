@@ -30,7 +30,7 @@ from odradek.timer.news import News, of_error
 from odradek.timer.traced_lock import TracedLock
 from odradek.timer.worker import Worker
 
-logger = logging.getLogger("broker.replication.follower.fetcher")
+logger = logging.getLogger("broker.replication.follower.followed")
 
 _SHORTEST_MS: Final = 2
 

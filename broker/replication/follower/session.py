@@ -13,7 +13,7 @@ from odradek.network.protocol.codec.rows import Row
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import ZERO_UUID
 
-logger = logging.getLogger("broker.replication.follower.fetch_session_client")
+logger = logging.getLogger("broker.replication.follower.session")
 
 INITIAL_EPOCH = 0
 _MAX_EPOCH = 2**31 - 1

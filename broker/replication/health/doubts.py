@@ -36,7 +36,7 @@ from odradek.network.protocol.replica_tags import Doubt, History
 from odradek.timer.plurals import counted
 from odradek.timer.traced_lock import TracedLock
 
-logger = logging.getLogger("broker.replication.replica_manager")
+logger = logging.getLogger("broker.replication.health.doubts")
 
 _NAMED = 10
 

@@ -49,7 +49,7 @@ from odradek.timer.executor import Work
 from odradek.timer.news import News
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.replication.replica_manager")
+logger = logging.getLogger("broker.replication.health.full_disks")
 
 _NOTICE_MS: Final = 2_500
 """A follower repeats its notice well within this time."""

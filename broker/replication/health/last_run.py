@@ -31,7 +31,7 @@ from odradek.timer.clock import Clock
 from odradek.timer.plurals import counted
 from odradek.timer.worker import Worker
 
-logger = logging.getLogger("broker.replication.replica_manager")
+logger = logging.getLogger("broker.replication.health.last_run")
 
 _STOP_MS = 3_000
 """How long a stop waits for ZooKeeper."""

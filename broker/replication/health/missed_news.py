@@ -15,7 +15,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.timer.clock import Clock
 from odradek.timer.lasting import Lasting
 
-logger = logging.getLogger("broker.replication.replica_manager")
+logger = logging.getLogger("broker.replication.health.missed_news")
 
 _PATIENCE_MS: Final = 10_000
 _NAMED: Final = 10

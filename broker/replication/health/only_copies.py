@@ -20,7 +20,7 @@ from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartiti
 from odradek.network.protocol.replica_tags import Doubt, Guidance, carried
 from odradek.timer.plurals import counted
 
-logger = logging.getLogger("broker.replication.replica_manager")
+logger = logging.getLogger("broker.replication.health.only_copies")
 
 _NAMED = 10
 

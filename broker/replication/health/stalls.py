@@ -19,7 +19,7 @@ from odradek.timer.metrics import Metrics
 from odradek.timer.plurals import counted
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.replication.replica_manager")
+logger = logging.getLogger("broker.replication.health.stalls")
 
 
 def hosted_in(partitions: Partitions, directory: LogDir) -> list[TopicPartition]:

@@ -19,7 +19,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 from odradek.timer.executor import ThreadExecutor
 
-logger = logging.getLogger("broker.replication.replica_manager")
+logger = logging.getLogger("broker.replication.leader.deletions")
 
 _STORED_ALONE: Final = 16
 """The starts of a request with more partitions are stored by several threads."""

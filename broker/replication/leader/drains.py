@@ -29,7 +29,7 @@ from odradek.network.protocol.replica_tags import Drained, DrainOutcome, Planned
 from odradek.timer.clock import Clock
 from odradek.timer.timer import CallTask
 
-logger = logging.getLogger("broker.replication.replica_manager")
+logger = logging.getLogger("broker.replication.leader.drains")
 
 _LOOK_MS: Final = 2
 _NAMED: Final = 10

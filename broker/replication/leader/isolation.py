@@ -41,7 +41,7 @@ from odradek.network.server.requests.request import Request
 from odradek.timer.clock import Clock
 from odradek.timer.timer import CallTask, Timer
 
-logger = logging.getLogger("broker.replication.replica_manager")
+logger = logging.getLogger("broker.replication.leader.isolation")
 
 SILENCE_MS: Final = 500
 """After so long without a follower's sign ZooKeeper is asked, and then at this interval."""

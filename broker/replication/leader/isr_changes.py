@@ -22,7 +22,7 @@ from odradek.log.partition.start.events import FollowersFetched
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
-logger = logging.getLogger("broker.replication.isr.changes")
+logger = logging.getLogger("broker.replication.leader.isr_changes")
 
 
 def update_follower(

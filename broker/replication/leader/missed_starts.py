@@ -19,7 +19,7 @@ from odradek.log.partition.start.owner import take
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.executor import Executor
 
-logger = logging.getLogger("broker.replication.replica_manager")
+logger = logging.getLogger("broker.replication.leader.missed_starts")
 
 
 class MissedStarts:

@@ -36,7 +36,7 @@ from odradek.log.records.batch import LOG_OVERHEAD, RecordBatch
 from odradek.log.segments.file_records import parse_batch
 from odradek.timer.plurals import counted
 
-logger = logging.getLogger("broker.replication.repair")
+logger = logging.getLogger("broker.replication.repair.attempt")
 
 _SPOOLED_BYTES = 16 << 20
 

@@ -30,7 +30,7 @@ from odradek.timer.news import News
 from odradek.timer.scheduler import Scheduler
 from odradek.timer.worker import Workers
 
-logger = logging.getLogger("broker.replication.repair")
+logger = logging.getLogger("broker.replication.repair.leftovers")
 
 GRACE_MS: Final = 10_000
 """The StopReplica of an ordinary reassignment follows the new assignment, and gets this long to arrive."""

@@ -37,7 +37,7 @@ from odradek.timer.clock import Clock
 from odradek.timer.news import News
 from odradek.timer.worker import Worker, Workers
 
-logger = logging.getLogger("broker.replication.repair")
+logger = logging.getLogger("broker.replication.repair.repairs")
 
 _RETRY_MS = Backoff(250, 10_000)
 _SHUTDOWN_MS = 30_000

@@ -38,7 +38,7 @@ from odradek.network.protocol.replica_tags import Doubt, History
 from odradek.platform.disk import watched
 from odradek.timer.sharing import shared
 
-logger = logging.getLogger("broker.replication.partition")
+logger = logging.getLogger("broker.replication.replica.machine")
 
 MARKER = "unreplicated-records"
 

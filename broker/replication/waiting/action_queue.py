@@ -11,7 +11,7 @@ import logging
 from collections import deque
 from collections.abc import Callable
 
-logger = logging.getLogger("broker.requests.action_queue")
+logger = logging.getLogger("broker.replication.waiting.action_queue")
 
 MAX_ROUNDS = 16
 """Far more than the longest chain: the answer to an append that appends again, and the answer to that."""

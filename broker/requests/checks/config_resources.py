@@ -21,7 +21,7 @@ from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
-logger = logging.getLogger("broker.requests.config_resources")
+logger = logging.getLogger("broker.requests.checks.config_resources")
 
 
 class _Resource(Protocol):

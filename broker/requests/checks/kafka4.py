@@ -9,7 +9,7 @@ from odradek.broker.config.kafka4 import NEEDS_KAFKA4
 from odradek.broker.requests.registry import Call
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
-logger = logging.getLogger("broker.requests.kafka4")
+logger = logging.getLogger("broker.requests.checks.kafka4")
 
 
 def require_kafka4(call: Call[Any], subject: str) -> None:

@@ -18,7 +18,7 @@ from odradek.broker.share_partitions.sessions import ShareSession
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
-logger = logging.getLogger("broker.requests.share_checks")
+logger = logging.getLogger("broker.requests.checks.share_fetch")
 
 S = TypeVar("S")
 Outcomes = dict[ShareKey, ApiError | None]

@@ -25,7 +25,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode, error_of
 from odradek.network.server.requests.request import Request
 
-logger = logging.getLogger("broker.fetching.old_consumers")
+logger = logging.getLogger("broker.requests.fetch.old_consumers")
 
 FIRST_VERSION_WITH_ZSTD: Final = 10
 _ALLOW_CONVERSION: Final = "set message.downconversion.enable=true on the topic"

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from odradek.broker.replication.throttle import ReplicaTraffic
     from odradek.timer.clock import Clock
 
-logger = logging.getLogger("broker.replication.replica_manager")
+logger = logging.getLogger("broker.requests.fetch.reads")
 
 
 Results = list[tuple[TopicPartition, LogReadResult]]

@@ -16,7 +16,7 @@ from odradek.broker.requests.parking import Cause
 from odradek.broker.requests.registry import Call
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.requests.start_gate")
+logger = logging.getLogger("broker.requests.gates.start")
 
 HOLD_MS = 5_000
 """How long requests wait for a controller's first word, counted from when the broker begins to serve."""

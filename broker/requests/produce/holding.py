@@ -37,7 +37,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
 
-logger = logging.getLogger("broker.replication.replica_manager")
+logger = logging.getLogger("broker.requests.produce.holding")
 
 _ROOM: Final = "room"
 _ISR_WAIT_MS: Final = 30_000

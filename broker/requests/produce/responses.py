@@ -17,7 +17,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.produce import ProduceResponse
 from odradek.network.server.requests.request import Request
 
-logger = logging.getLogger("broker.api.produce")
+logger = logging.getLogger("broker.requests.produce.responses")
 
 _FRAME: Final = ProduceResponse.frame_rows
 _STORAGE_ERROR_VERSION: Final = 4

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from odradek.timer.clock import Clock
     from odradek.timer.worker import Workers
 
-logger = logging.getLogger("broker.security.authorizers")
+logger = logging.getLogger("broker.security.acl.plugins")
 
 ACL_AUTHORIZER: Final = "kafka.security.authorizer.AclAuthorizer"
 CLASS_NAME: Final = "authorizer.class.name"

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from odradek.timer.clock import Clock
     from odradek.timer.worker import Workers
 
-logger = logging.getLogger("broker.security.acl_store")
+logger = logging.getLogger("broker.security.acl.store")
 
 MAX_RETRIES: Final = 10
 RETRY_MS: Final = 100

@@ -13,7 +13,7 @@ from odradek.controller.zk.znodes import paths
 from odradek.network.sasl.mechanism import Credential
 from odradek.network.sasl.scram_credential import MECHANISMS, ScramCredential
 
-logger = logging.getLogger("broker.security.scram_credentials")
+logger = logging.getLogger("broker.security.sasl.scram_credentials")
 
 
 class ScramCredentials:

@@ -19,7 +19,7 @@ from odradek.timer.news import News
 if TYPE_CHECKING:
     from odradek.log.partition.partition_log import PartitionLog
 
-logger = logging.getLogger("broker.share.dead_letters")
+logger = logging.getLogger("broker.share_partitions.dead_letters.records")
 
 GetLog = Callable[[TopicPartition], "PartitionLog | None"]
 GetTier = Callable[[], RemoteTier | None]

@@ -26,7 +26,7 @@ from odradek.timer.metrics import Metrics
 from odradek.timer.news import News
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.share.dead_letters")
+logger = logging.getLogger("broker.share_partitions.dead_letters.writer")
 
 RECORDS = "DeadLetterQueueRecordCount"
 REQUESTS = "DeadLetterQueueTotalProduceRequestsPerSec"

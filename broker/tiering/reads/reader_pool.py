@@ -25,7 +25,7 @@ from odradek.timer.executor import Executor
 from odradek.timer.news import News
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.tiering.reads")
+logger = logging.getLogger("broker.tiering.reads.reader_pool")
 
 BACKOFF_MS: Final = 500
 """Before a download that failed is repeated."""

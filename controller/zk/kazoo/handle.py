@@ -43,7 +43,7 @@ from odradek.controller.zk.ops import (
 )
 from odradek.controller.zk.session import AuthenticationFailedError, ConnectTimeoutError, SessionExpiredError
 
-logger = logging.getLogger("controller.zk.kazoo_handle")
+logger = logging.getLogger("controller.zk.kazoo.handle")
 
 _SENSITIVE_PREFIXES = ("/config/users", "/config/brokers", "/delegation_token/tokens")
 

@@ -9,7 +9,7 @@ from enum import Enum
 
 from odradek.controller.zk.session import ChildHandler, DataHandler, SessionHandler
 
-logger = logging.getLogger("controller.zk.handlers")
+logger = logging.getLogger("controller.zk.kazoo.handlers")
 
 
 class Change(Enum):

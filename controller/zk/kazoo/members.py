@@ -6,7 +6,7 @@ from kazoo.hosts import collect_hosts
 
 from odradek.controller.zk.session import ConnectTimeoutError
 
-logger = logging.getLogger("controller.zk.kazoo_session")
+logger = logging.getLogger("controller.zk.kazoo.members")
 
 
 def usable_members(hosts: str) -> str:

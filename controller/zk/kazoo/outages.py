@@ -10,7 +10,7 @@ from kazoo.protocol.serialization import Connect
 from odradek.timer.clock import Clock
 from odradek.timer.news import News, of_error
 
-logger = logging.getLogger("controller.zk.kazoo_log")
+logger = logging.getLogger("controller.zk.kazoo.outages")
 
 _HANDSHAKE = "handshake"
 # Lines of kazoo that stand here or in `handle.py` with an address or a session, or that say nothing new.

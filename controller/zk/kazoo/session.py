@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from odradek.timer.clock import Clock
     from odradek.timer.metrics import Histogram, Metrics
 
-logger = logging.getLogger("controller.zk.kazoo_session")
+logger = logging.getLogger("controller.zk.kazoo.session")
 
 _NEW_SESSION_RETRY_MS = 1_000
 # Reads without watch in one request. A partition's state is a hundred bytes, a topic of 1,000 partitions 20 KB.

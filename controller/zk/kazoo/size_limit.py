@@ -14,7 +14,7 @@ from odradek.controller.zk.kazoo.handle import KazooHandle
 from odradek.controller.zk.ops import Code, Exists, GetMany, Multi, Request
 from odradek.controller.zk.session import RequestTooLargeError
 
-logger = logging.getLogger("controller.zk.size_limit")
+logger = logging.getLogger("controller.zk.kazoo.size_limit")
 
 DEFAULT_MAX_BUFFER = 0xFFFFF
 _ALWAYS_ACCEPTED_BYTES = 4096

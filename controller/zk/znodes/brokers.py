@@ -20,7 +20,7 @@ from odradek.controller.zk.znodes.registrations import registration_write
 from odradek.network.protocol import uuids
 from odradek.timer.chance import Chance, random_uuid
 
-logger = logging.getLogger("controller.zk.brokers")
+logger = logging.getLogger("controller.zk.znodes.brokers")
 
 MAX_BROKER_ID = 2**31 - 1
 """The protocol has 32 bits for an id, so no request could name a broker above this."""

@@ -10,7 +10,7 @@ from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.access import ControllerMovedError, ZnodeAccess
 from odradek.controller.zk.znodes.payloads import ControllerZnode, PayloadError, decode_controller, encode_controller
 
-logger = logging.getLogger("controller.zk.controllership")
+logger = logging.getLogger("controller.zk.znodes.controllership")
 
 
 class ControllerZnodes(ZnodeAccess):

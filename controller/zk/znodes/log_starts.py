@@ -18,7 +18,7 @@ from odradek.controller.zk.znodes.payloads import encode_object, parse_object
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.plurals import counted
 
-logger = logging.getLogger("controller.zk.client")
+logger = logging.getLogger("controller.zk.znodes.log_starts")
 
 _CHANGED_MEANWHILE = Code.BAD_VERSION, Code.NODE_EXISTS
 _EXPECTED = Code.OK, Code.NO_NODE, *_CHANGED_MEANWHILE

@@ -19,7 +19,7 @@ from odradek.controller.zk.znodes.access import UNFENCED, ZnodeAccess
 from odradek.controller.zk.znodes.payloads import BrokerInfo, encode_object, parse_object
 from odradek.log.topic_partition import TopicPartition
 
-logger = logging.getLogger("controller.zk.brokers")
+logger = logging.getLogger("controller.zk.znodes.registrations")
 
 REGISTRATIONS = "/brokers/registrations"
 

@@ -28,7 +28,7 @@ from odradek.controller.zk.znodes.payloads import (
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.sharing import shared
 
-logger = logging.getLogger("controller.zk.topics")
+logger = logging.getLogger("controller.zk.znodes.topics")
 
 
 class TopicZnodes(ZnodeAccess):

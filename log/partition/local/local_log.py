@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from odradek.timer.clock import Clock
     from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("log.local_log")
+logger = logging.getLogger("log.partition.local.local_log")
 
 _MAKING_LOCKS = Lock()
 HELD_RETRY_MS = 500

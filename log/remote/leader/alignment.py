@@ -19,7 +19,7 @@ from odradek.log.remote.manifest_format import save_displaced
 from odradek.log.remote.reader import Reader
 from odradek.log.remote.upload import Upload
 
-logger = logging.getLogger("log.remote")
+logger = logging.getLogger("log.remote.leader.alignment")
 
 
 def align(writer: ManifestWriter, reader: Reader, common: int) -> None:

@@ -31,7 +31,7 @@ from odradek.log.remote.rebuilding import describe, finished_index, uploaded_aft
 from odradek.log.remote.store.interface import StoreError
 from odradek.log.remote.store.layout import base_offset_of, writer_epoch
 
-logger = logging.getLogger("log.remote")
+logger = logging.getLogger("log.remote.leader.takeover")
 
 
 def take_over(writer: ManifestWriter, reader: Reader) -> int:

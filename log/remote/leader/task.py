@@ -29,7 +29,7 @@ from odradek.log.remote.upload import Upload
 from odradek.timer.backoff import Backoff
 from odradek.timer.chance import Chance
 
-logger = logging.getLogger("log.remote")
+logger = logging.getLogger("log.remote.leader.task")
 
 SWEEP_EVERY = 20
 """Runs between sweeps without a known reason. They find what a deposed leader wrote late."""

@@ -32,7 +32,7 @@ from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock, pause
 from odradek.timer.news import News
 
-logger = logging.getLogger("log.remote")
+logger = logging.getLogger("log.remote.store.s3")
 
 T = TypeVar("T")
 

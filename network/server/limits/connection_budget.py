@@ -14,7 +14,7 @@ from odradek.network.server.limits.connection_quotas import UNLIMITED
 from odradek.timer.clock import Clock
 from odradek.timer.news import News
 
-logger = logging.getLogger("network.server.connection_budget")
+logger = logging.getLogger("network.server.limits.connection_budget")
 
 PROVISIONAL_MS = 10_000
 """How long a connection may stay provisional."""

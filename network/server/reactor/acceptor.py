@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from odradek.timer.clock import Clock
     from odradek.timer.metrics import Meter
 
-logger = logging.getLogger("network.server.acceptor")
+logger = logging.getLogger("network.server.reactor.acceptor")
 
 _POLL_S = 0.5
 _PAUSE_S = 0.1

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 _DELETING_USERS = ApiKey.ALTER_USER_SCRAM_CREDENTIALS, ApiKey.ALTER_CONFIGS, ApiKey.INCREMENTAL_ALTER_CONFIGS
 
-logger = logging.getLogger("network.server.connection_table")
+logger = logging.getLogger("network.server.reactor.connection_table")
 
 Ready = Callable[[ServerConnection], None]
 

@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from odradek.network.server.requests.request import Request
     from odradek.timer.clock import Clock
 
-logger = logging.getLogger("network.server.processor")
+logger = logging.getLogger("network.server.reactor.processor")
 
 _METRICS_FLUSH_S = 1.0
 _DRAIN_POLL_S = 0.01

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from odradek.network.server.reactor.response_writer import ResponseWriter
     from odradek.timer.clock import Clock
 
-logger = logging.getLogger("network.server.request_reader")
+logger = logging.getLogger("network.server.reactor.request_reader")
 
 _SCRATCH_BYTES = 64 << 10
 _SMALL_BYTES = 32 << 10

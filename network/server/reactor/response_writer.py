@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from odradek.network.server.requests.request import Request
     from odradek.timer.clock import Clock
 
-logger = logging.getLogger("network.server.response_writer")
+logger = logging.getLogger("network.server.reactor.response_writer")
 
 _SHORT = 1024
 _this_thread = local()

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from odradek.network.server.requests.inline import GroupHandler
     from odradek.network.server.requests.request import Request
 
-logger = logging.getLogger("network.server.request_reader")
+logger = logging.getLogger("network.server.reactor.turn")
 
 MAX_GROUPED_BYTES: Final = 64 << 10
 """Any number of requests up to this size form one group. Larger ones join it too, but soon end the turn."""

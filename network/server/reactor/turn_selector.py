@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from odradek.timer.clock import Clock
 
 
-logger = logging.getLogger("network.server.processor")
+logger = logging.getLogger("network.server.reactor.turn_selector")
 
 _MAX_EVENTS = 1000
 

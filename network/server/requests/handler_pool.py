@@ -15,7 +15,7 @@ from odradek.timer.executor import Spares
 if TYPE_CHECKING:
     from odradek.timer.metrics import Meter
 
-logger = logging.getLogger("network.server.handler_pool")
+logger = logging.getLogger("network.server.requests.handler_pool")
 
 Handler = Callable[[Request], None]
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from odradek.network.server.connections.connection_info import ConnectionInfo
     from odradek.network.server.limits.memory_pool import MemoryPool
 
-logger = logging.getLogger("network.server.request")
+logger = logging.getLogger("network.server.requests.request")
 
 _API_VERSIONS: Final = int(ApiKey.API_VERSIONS)
 

@@ -17,7 +17,7 @@ from odradek.dev.faults.rules import CHAOS, DRAWN, UNUSED, RuleFile
 from odradek.platform.files import fs
 from odradek.timer.chance import SeededChance
 
-logger = logging.getLogger("dev.faults")
+logger = logging.getLogger("dev.faults.chaos")
 
 _MAX_SUBJECTS: Final = 32
 """Of each family, so that a test with many topics or groups does not take much longer."""

@@ -36,7 +36,7 @@ from odradek.network.protocol.messages.metadata import MetadataRequestTopic
 from odradek.network.server.requests.inline import GroupHandler, InlineRule, Predicate
 from odradek.network.server.requests.request import Request
 
-logger = logging.getLogger("dev.faults")
+logger = logging.getLogger("dev.faults.gate")
 _OWN_CLIENTS: Final = re.compile(
     r"odradek-(dev|cluster|console|registry|registry-login|group-lag|share-group-lag)|AddPartitionsManager-\d+"
     r"|broker-\d+-(fetcher-\d+|dead-letters|share-persister|txn-marker-sender|to-controller-.*)"

@@ -13,7 +13,7 @@ from aiohttp import web
 from odradek.dev.faults.rules import REGISTRY, Rule, RuleFile
 from odradek.network.version import SOFTWARE_NAME
 
-logger = logging.getLogger("dev.faults")
+logger = logging.getLogger("dev.faults.registry")
 
 Handler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 

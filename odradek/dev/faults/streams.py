@@ -30,7 +30,7 @@ from odradek.log.records.record import iter_keys, reader_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.server.requests.request import Request
 
-logger = logging.getLogger("dev.faults")
+logger = logging.getLogger("dev.faults.streams")
 OF_MEMBERS: Final = (ApiKey.SYNC_GROUP, ApiKey.HEARTBEAT, ApiKey.LEAVE_GROUP, ApiKey.CONSUMER_GROUP_HEARTBEAT)
 _KINDS: Final = {each.rule.event: each for each in DELIVERIES.kinds if each}
 _PROCESSING_MS: Final = 150

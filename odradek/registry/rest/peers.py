@@ -14,7 +14,7 @@ from odradek.network.inputs.json_text import parse_json
 from odradek.registry.records import Writer
 from odradek.registry.store import NotWriterError
 
-logger = logging.getLogger("registry")
+logger = logging.getLogger("registry.rest.peers")
 
 FORWARDED = "Odradek-Forwarded-To"
 """The header of a forwarded request. It names the instance for which the request is meant."""

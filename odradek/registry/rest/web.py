@@ -23,7 +23,7 @@ from odradek.registry.rest.metrics import METRICS_TYPE, Metrics
 from odradek.registry.rest.peers import FORWARDED, Relayed
 from odradek.registry.store import Store
 
-logger = logging.getLogger("registry")
+logger = logging.getLogger("registry.rest.web")
 
 CONTENT_TYPE = "application/vnd.schemaregistry.v1+json"
 REQUEST_TIMEOUT_S = 30

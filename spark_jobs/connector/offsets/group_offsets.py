@@ -18,7 +18,7 @@ from odradek.spark_jobs.options.read import Partition
 from odradek.timer.clock import Clock
 from odradek.timer.plurals import counted
 
-logger = logging.getLogger("spark_jobs.group_offsets")
+logger = logging.getLogger("spark_jobs.connector.offsets.group_offsets")
 
 # How long each step of a commit may take (two, if a coordinator must be found), and how long a group that failed is
 # left alone.

@@ -14,7 +14,7 @@ from odradek.spark_jobs.options.read import Partition
 from odradek.timer.clock import Clock
 from odradek.timer.lasting import Lasting
 
-logger = logging.getLogger("spark_jobs.transactions")
+logger = logging.getLogger("spark_jobs.connector.offsets.open_transactions")
 
 
 def warn_of(stops: Offsets) -> None:

@@ -12,7 +12,7 @@ from typing import Any
 
 from odradek.spark_jobs.options.checks import OptionError
 
-logger = logging.getLogger("spark_jobs.source")
+logger = logging.getLogger("spark_jobs.connector.patches.patching")
 
 
 @dataclass

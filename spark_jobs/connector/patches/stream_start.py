@@ -19,7 +19,7 @@ from odradek.spark_jobs.options.checks import OptionError, check_names
 from odradek.spark_jobs.options.read import StreamBounds
 from odradek.spark_jobs.spark_versions import HAS_ADMISSION_CONTROL, REPEATING_TRIGGER, check_rate_limits
 
-logger = logging.getLogger("spark_jobs.stream")
+logger = logging.getLogger("spark_jobs.connector.patches.stream_start")
 
 _PATCH = Patch(
     "stream start",

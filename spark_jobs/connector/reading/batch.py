@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from odradek.spark_jobs.connector.remote.without_brokers import WithoutBrokers
 
-logger = logging.getLogger("spark_jobs.batch")
+logger = logging.getLogger("spark_jobs.connector.reading.batch")
 
 OnStop = Callable[[Offsets], None]
 

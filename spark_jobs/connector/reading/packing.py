@@ -14,7 +14,7 @@ from odradek.spark_jobs.spark_versions import InputPartition
 if TYPE_CHECKING:
     import pyarrow as pa
 
-logger = logging.getLogger("spark_jobs.packing")
+logger = logging.getLogger("spark_jobs.connector.reading.packing")
 
 DRIVER_RECORDS, DRIVER_BYTES, DRIVER_TIMEOUT_MS = 10_000, 8 * 1024 * 1024, 5_000
 """The most that the driver reads of a batch, and how long it tries."""

@@ -17,7 +17,7 @@ from odradek.spark_jobs.connector.reading.row_filter import column_of, holds, is
 from odradek.spark_jobs.options.read import Partition
 from odradek.spark_jobs.spark_versions import DataSourceReader, Filter, require_pushdown
 
-logger = logging.getLogger("spark_jobs.pushdown")
+logger = logging.getLogger("spark_jobs.connector.reading.pushdown")
 
 _MIN, _MAX = -(2**63), 2**63 - 1
 

@@ -34,7 +34,7 @@ from odradek.spark_jobs.records.columns import Int64s
 from odradek.spark_jobs.records.decoder import CONTROL, TRANSACTIONAL, CorruptBatchError, Decoder, is_abort
 from odradek.spark_jobs.workers.task import task
 
-logger = logging.getLogger("spark_jobs.segment_files")
+logger = logging.getLogger("spark_jobs.connector.reading.segment_files")
 
 READ_BYTES = 16 * 1024 * 1024
 MAX_OFFSET = 2**63 - 1

@@ -46,7 +46,7 @@ if TYPE_CHECKING:
 
     from odradek.spark_jobs.connector.offsets.group_offsets import GroupCommits
 
-logger = logging.getLogger("spark_jobs.stream")
+logger = logging.getLogger("spark_jobs.connector.reading.stream")
 
 # How long data that seems lost is looked for before that is reported, and how often.
 SUSPICION_MS = 3_000

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from odradek.spark_jobs.connector.reading.row_filter import RowFilter
     from odradek.spark_jobs.connector.remote.without_brokers import WithoutBrokers
 
-logger = logging.getLogger("spark_jobs.tasks")
+logger = logging.getLogger("spark_jobs.connector.reading.tasks")
 
 _TYPES = {
     "key": BinaryType(),

@@ -38,7 +38,7 @@ from odradek.network.protocol.messages.offset_commit import (
 )
 from odradek.timer.clock import Clock, pause
 
-logger = logging.getLogger("spark_jobs.producer")
+logger = logging.getLogger("spark_jobs.connector.writing.claims")
 
 LEASE_MS = 500
 GRACE_MS = 2 * LEASE_MS

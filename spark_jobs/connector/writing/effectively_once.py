@@ -48,7 +48,7 @@ from odradek.spark_jobs.connector.writing.runs import BESIDE_STREAM, is_query_ru
 from odradek.spark_jobs.options.write import WriteOptions
 from odradek.timer.clock import Clock
 
-logger = logging.getLogger("spark_jobs.producer")
+logger = logging.getLogger("spark_jobs.connector.writing.effectively_once")
 
 QUERY_ID = "sql.streaming.queryId"
 BATCH_ID = "streaming.sql.batchId"

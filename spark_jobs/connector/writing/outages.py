@@ -14,7 +14,7 @@ from odradek.spark_jobs.connector.writing.effectively_once import BATCH_ID
 from odradek.spark_jobs.options.write import WriteOptions
 from odradek.spark_jobs.workers.contact import Contact
 
-logger = logging.getLogger("spark_jobs.producer")
+logger = logging.getLogger("spark_jobs.connector.writing.outages")
 
 _GREETING_MS = 3_000
 ABORT_MS = 15_000

@@ -19,7 +19,7 @@ from odradek.spark_jobs.options.read import Partition
 from odradek.spark_jobs.options.write import WriteOptions
 from odradek.timer.clock import Clock
 
-logger = logging.getLogger("spark_jobs.producer")
+logger = logging.getLogger("spark_jobs.connector.writing.producer")
 
 _CURES = {
     ErrorCode.MESSAGE_TOO_LARGE: "a single record is larger than the topic's max.message.bytes; increase that limit",

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from odradek.spark_jobs.workers.scratch import scratch_file
 
-logger = logging.getLogger("spark_jobs.producer")
+logger = logging.getLogger("spark_jobs.connector.writing.runs")
 
 BESIDE_STREAM = "odradek.beside.stream"
 """The local property that a patched writer sets while any stream of the application is active."""

@@ -29,7 +29,7 @@ from odradek.spark_jobs.schemas.encoding.json_text import undeclared_properties
 from odradek.spark_jobs.schemas.encoding.values import in_field
 from odradek.spark_jobs.spark_versions import arrow_type
 
-logger = logging.getLogger("spark_jobs.schemas")
+logger = logging.getLogger("spark_jobs.schemas.encoding.choice")
 
 _SCALARS = (
     types.NullType, types.BooleanType, types.NumericType, types.StringType, types.BinaryType, types.DateType,

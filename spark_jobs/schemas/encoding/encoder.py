@@ -23,7 +23,7 @@ from odradek.spark_jobs.schemas.encoding.avro import avro_writer
 from odradek.spark_jobs.schemas.encoding.json_text import as_json, json_writer
 from odradek.spark_jobs.schemas.encoding.protobuf import protobuf_writer
 
-logger = logging.getLogger("spark_jobs.schemas")
+logger = logging.getLogger("spark_jobs.schemas.encoding.encoder")
 
 
 @functools.lru_cache(maxsize=32)

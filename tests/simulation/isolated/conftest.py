@@ -22,7 +22,7 @@ def start(tmp_path, caplog):
         return site
 
     import_tiering()
-    caplog.set_level(logging.INFO, "broker.replication.replica_manager")
+    caplog.set_level(logging.INFO, "broker.replication")
     with ExitStack() as stack:
         yield start
 

@@ -44,8 +44,9 @@ CONFIG = {
     "controlled.shutdown.retry.backoff.ms": "50",
 }
 _TOLD = (
-    "broker.replication", "controller.partition_state_machine", "log.truncation", "log.partition_log", "log.scrubber",
-    "log.files.salvage", "log.management.recovery", "log.management.repair", "log.cleaner.cleaner_threads",
+    "broker.replication", "controller.state_machines.partitions", "controller.elections.ballots", "log.deletion.cuts",
+    "log.deletion.returned", "log.partition", "log.integrity", "log.segments.salvage", "log.recovery.after_crash",
+    "log.management.scrubber", "log.management.set_aside", "log.management.splice", "log.cleaner.threads",
 )  # fmt: skip
 
 

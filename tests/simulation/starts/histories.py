@@ -248,4 +248,4 @@ def _files(directory):
 
 
 def run(seed):
-    return run_seed(seed, History, ("log.partition_log", "log.truncation", "broker.replication.repair"))
+    return run_seed(seed, History, ("log.partition", "log.deletion.cuts", "broker.replication.repair"))

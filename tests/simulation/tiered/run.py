@@ -59,7 +59,7 @@ VARIED = {
     "replica.fetch.max.bytes": ("900", "400"),  # a follower refuses a response that exceeds its segment size
     "replica.high.watermark.checkpoint.interval.ms": ("500", "5000"),
 }
-_TOLD = ("log.remote", "broker.tiering", "log.truncation", "log.partition_log")
+_TOLD = ("log.remote", "broker.tiering", "log.deletion.cuts", "log.partition")
 
 
 class Run:

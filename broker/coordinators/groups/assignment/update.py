@@ -11,7 +11,7 @@ from odradek.broker.coordinators.groups.assignment.epoch_group import Done, Epoc
 from odradek.broker.coordinators.groups.records.writer import Entry, GroupWriter, level_of
 from odradek.network.protocol.errors import ErrorCode
 
-logger = logging.getLogger("broker.groups.consumer.update")
+logger = logging.getLogger("broker.coordinators.groups.assignment.update")
 
 E = TypeVar("E", bound=EpochGroup)
 E_contra = TypeVar("E_contra", bound=EpochGroup, contravariant=True)

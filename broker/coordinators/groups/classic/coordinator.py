@@ -30,7 +30,7 @@ from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataMan
 from odradek.broker.coordinators.groups.records.writer import GroupWriter
 from odradek.network.protocol.errors import ErrorCode
 
-logger = logging.getLogger("broker.groups.classic.coordinator")
+logger = logging.getLogger("broker.coordinators.groups.classic.coordinator")
 
 _COMMITS_COUNT = (GroupState.STABLE, GroupState.PREPARING_REBALANCE)
 

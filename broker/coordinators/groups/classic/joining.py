@@ -20,7 +20,7 @@ from odradek.broker.coordinators.groups.metadata_manager import GroupMetadataMan
 from odradek.broker.coordinators.groups.records.writer import GroupWriter
 from odradek.network.protocol.errors import ErrorCode
 
-logger = logging.getLogger("broker.groups.classic.joining")
+logger = logging.getLogger("broker.coordinators.groups.classic.joining")
 
 
 class Joining:

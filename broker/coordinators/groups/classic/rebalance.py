@@ -28,7 +28,7 @@ from odradek.broker.coordinators.groups.records.writer import GroupWriter
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 
-logger = logging.getLogger("broker.groups.classic.rebalance")
+logger = logging.getLogger("broker.coordinators.groups.classic.rebalance")
 
 _NO_ASSIGNMENT: Mapping[str, bytes] = {}
 

@@ -22,7 +22,7 @@ from odradek.broker.coordinators.groups.consumer.changes import (
 )
 from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
 
-logger = logging.getLogger("broker.groups.consumer.assigning")
+logger = logging.getLogger("broker.coordinators.groups.consumer.assigning")
 
 _FIRST_EPOCH = 1
 """The epoch of a new group in which nobody subscribes to anything. A member's epoch 0 means that it joins."""

@@ -18,7 +18,7 @@ from odradek.broker.coordinators.groups.assignment.assignors.spec import Assigno
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
 
-logger = logging.getLogger("broker.groups.consumer.overrides")
+logger = logging.getLogger("broker.coordinators.groups.consumer.config")
 
 
 class MigrationPolicy(Enum):

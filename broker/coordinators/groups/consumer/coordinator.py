@@ -39,7 +39,7 @@ from odradek.timer.clock import Clock
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.groups.consumer.coordinator")
+logger = logging.getLogger("broker.coordinators.groups.consumer.coordinator")
 
 
 _DID_NOT_REVOKE = "did not revoke its partitions in time"

@@ -47,7 +47,7 @@ from odradek.broker.coordinators.groups.records.writer import Entry, GroupWriter
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.timer.clock import Clock
 
-logger = logging.getLogger("broker.groups.migration")
+logger = logging.getLogger("broker.coordinators.groups.consumer.migration")
 
 
 class Migration:

@@ -14,7 +14,7 @@ from odradek.network.protocol.messages.list_offsets import (
     ListOffsetsTopic,
 )
 
-logger = logging.getLogger("broker.groups.high_watermarks")
+logger = logging.getLogger("broker.coordinators.groups.lag.high_watermarks")
 
 VERSION = 1
 """Of ListOffsets. Brokers from Kafka 0.10.1 on serve it."""

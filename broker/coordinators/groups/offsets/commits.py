@@ -24,7 +24,7 @@ from odradek.broker.coordinators.groups.records.writer import GroupWriter, Offse
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
-logger = logging.getLogger("broker.groups.offsets.commits")
+logger = logging.getLogger("broker.coordinators.groups.offsets.commits")
 
 Offsets = Mapping[TopicPartition, OffsetAndMetadata]
 Results = dict[TopicPartition, ErrorCode]

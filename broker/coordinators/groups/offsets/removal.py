@@ -19,7 +19,7 @@ from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.clock import Clock
 from odradek.timer.pacing import paced
 
-logger = logging.getLogger("broker.groups.offsets.removal")
+logger = logging.getLogger("broker.coordinators.groups.offsets.removal")
 
 
 class OffsetRemoval:

@@ -18,7 +18,7 @@ from odradek.broker.coordinators.groups.offsets.removal import OffsetRemoval
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
-logger = logging.getLogger("broker.groups.offsets.service")
+logger = logging.getLogger("broker.coordinators.groups.offsets.service")
 
 _NO_OFFSET = OffsetAndMetadata(-1)
 _WRONG_EPOCH = (ErrorCode.STALE_MEMBER_EPOCH, ErrorCode.ILLEGAL_GENERATION)

@@ -14,7 +14,7 @@ from odradek.controller.zk.znodes import paths
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
-logger = logging.getLogger("broker.groups.offsets.zookeeper")
+logger = logging.getLogger("broker.coordinators.groups.offsets.zookeeper")
 
 
 class ConsumerOffsets(Protocol):

@@ -21,7 +21,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.clock import Clock
 
-logger = logging.getLogger("broker.groups.records.writer")
+logger = logging.getLogger("broker.coordinators.groups.records.writer")
 
 Entry = tuple[bytes, bytes | None]
 OffsetsWrite = tuple[str, Mapping[TopicPartition, OffsetAndMetadata], Callable[[ErrorCode, int], None]]

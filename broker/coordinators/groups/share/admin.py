@@ -21,7 +21,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import ZERO_UUID
 
-logger = logging.getLogger("broker.groups.share.admin")
+logger = logging.getLogger("broker.coordinators.groups.share.admin")
 
 K = TypeVar("K")
 

@@ -49,7 +49,7 @@ from odradek.timer.metrics import Metrics
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.groups.share.coordinator")
+logger = logging.getLogger("broker.coordinators.groups.share.coordinator")
 
 _METRICS = ("kafka.server", "group-coordinator-metrics")
 

@@ -22,7 +22,7 @@ from odradek.timer.backoff import Backoff
 from odradek.timer.lasting import Lasting
 from odradek.timer.scheduler import Scheduler
 
-logger = logging.getLogger("broker.groups.share.upkeep")
+logger = logging.getLogger("broker.coordinators.groups.share.upkeep")
 
 BACKOFF_MS = Backoff(250, 5_000)
 

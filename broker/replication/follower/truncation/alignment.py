@@ -30,7 +30,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.replica_tags import History
 
-logger = logging.getLogger("broker.replication.follower.fetcher")
+logger = logging.getLogger("broker.replication.follower.truncation.alignment")
 
 T = TypeVar("T")
 

@@ -29,7 +29,7 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.replica_tags import Doubt
 
-logger = logging.getLogger("broker.replication.follower.fetcher")
+logger = logging.getLogger("broker.replication.follower.truncation.decision")
 
 
 def prepare_cuts(diverged: Iterable[tuple[Partition | None, int, EpochEndOffset]]) -> None:

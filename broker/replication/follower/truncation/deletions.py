@@ -27,7 +27,7 @@ from odradek.log.records.batch import Buffer
 from odradek.log.records.stored_checks import is_complete
 from odradek.network.protocol.replica_tags import LogSummary
 
-logger = logging.getLogger("broker.replication.follower.fetcher")
+logger = logging.getLogger("broker.replication.follower.truncation.deletions")
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,7 @@ from odradek.log.partition.damage import announce
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.start.events import StartedOver
 
-logger = logging.getLogger("broker.replication.follower.fetcher")
+logger = logging.getLogger("broker.replication.follower.truncation.starts")
 
 
 def is_questionable(log: PartitionLog) -> bool:

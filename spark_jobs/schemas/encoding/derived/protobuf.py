@@ -27,7 +27,7 @@ from odradek.spark_jobs.schemas.encoding.protobuf import type_name
 from odradek.spark_jobs.schemas.protobuf.decimals import decimal_type
 from odradek.spark_jobs.schemas.protobuf.decoder import is_map
 
-logger = logging.getLogger("spark_jobs.schemas")
+logger = logging.getLogger("spark_jobs.schemas.encoding.derived.protobuf")
 
 Descriptors = Sequence[Earlier[Any]]
 """The descriptors of a message or of a field."""

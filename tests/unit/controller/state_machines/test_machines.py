@@ -288,7 +288,7 @@ def test_the_log_tells_how_long_rare_events_took_and_what_of_it_was_zookeeper(ca
     manager = ControllerEventManager(clock, lambda *_: None, waited_ns=lambda: waited_ns[0])
     manager.put(Event("Reelect", ControllerState.CONTROLLER_CHANGE, take_over))
     manager.put(Event("Answer", ControllerState.UPDATE_METADATA_RESPONSE, lambda: None))
-    with caplog.at_level("INFO", "controller.event_manager"):
+    with caplog.at_level("INFO", "controller.events.manager"):
         while manager.step() is not None:
             pass
     assert caplog.messages == ["Reelect took 30.0 ms, 12.5 ms of it waiting for ZooKeeper"]

@@ -113,7 +113,7 @@ def test_progress_of_a_long_recovery(tmp_path: Path, caplog: pytest.LogCaptureFi
         return ticks()
 
     broker.clock.monotonic_ms = slow  # type: ignore[method-assign]
-    with caplog.at_level("INFO", logger="log.management.log_dir_loading"):
+    with caplog.at_level("INFO", logger="log.recovery.log_dir_loading"):
         broker.start()
     percentages = [int(m) for line in caplog.messages for m in re.findall(r"recovered (\d+)%", line)]
     assert len(percentages) > 2

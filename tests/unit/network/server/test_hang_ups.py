@@ -60,7 +60,7 @@ def test_other_ends_are_not_blamed_on_the_peer(servers, broker, caplog, cause):
     def time_out(_):
         raise OSError(errno.ETIMEDOUT, "Connection timed out")
 
-    caplog.set_level(logging.DEBUG, "network.server.connection_table")
+    caplog.set_level(logging.DEBUG, "network.server.reactor.connection_table")
     watched = Watched(servers, broker)
     if cause == "at once":
         watched.request.close_connection()

@@ -11,7 +11,7 @@ from tests.support.house import FOLDERS
 from tests.support.paths import ROOT
 
 # A library's, two that are named by constants, and one that Kafka's own log4j.properties sets but nothing writes to.
-WITHOUT_LITERAL = {"kazoo", "kafka.request.logger", "kafka.authorizer.logger", "network.server.request_channel"}
+WITHOUT_LITERAL = {"kazoo", "kafka.request.logger", "kafka.authorizer.logger", "network.server.requests.channel"}
 
 
 def test_every_name_stands_for_a_logger_that_is_used() -> None:
@@ -23,7 +23,7 @@ def test_every_name_stands_for_a_logger_that_is_used() -> None:
 
 
 def test_a_level_of_kafkas_name_is_ours(monkeypatch: pytest.MonkeyPatch) -> None:
-    api, dispatcher = logging.getLogger("broker.api"), logging.getLogger("broker.requests.dispatcher")
+    api, dispatcher = logging.getLogger("broker.api"), logging.getLogger("broker.requests")
     monkeypatch.setattr(api, "level", logging.NOTSET)
     monkeypatch.setattr(dispatcher, "level", logging.NOTSET)
     loggers.set_level("kafka.server.KafkaApis", "TRACE")

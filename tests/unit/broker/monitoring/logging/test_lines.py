@@ -64,8 +64,8 @@ def test_kafka_s_streams_have_files_of_their_own(tmp_path: Path) -> None:
     files = started(tmp_path)
     lines = {
         "server.log": "broker.server",
-        "controller.log": "controller.event_manager",
-        "state-change.log": "controller.partition_state_machine",
+        "controller.log": "controller.events.manager",
+        "state-change.log": "controller.state_machines.partitions",
         "log-cleaner.log": "log.cleaner.threads",
         "kafka-request.log": "kafka.request.logger",
         "kafka-authorizer.log": "kafka.authorizer.logger",

@@ -72,9 +72,9 @@ def test_they_hold_for_the_loggers_of_the_same_work_here(tmp_path: Path) -> None
     assert log4j.apply(log4j.read(path)) == ["org.reflections"]
     found = all_levels()
     assert found["kafka.controller"] == "DEBUG"
-    assert found["controller.event_manager"] == "DEBUG"
+    assert found["controller.events.manager"] == "DEBUG"
     assert found["log.cleaner"] == "ERROR"
-    assert found["broker.transactions.markers"] == "FATAL"  # by the package above Kafka's classes
+    assert found["broker.coordinators.transactions.markers"] == "FATAL"  # by the package above Kafka's classes
     assert not logging.getLogger("kafka.authorizer.logger").isEnabledFor(logging.CRITICAL)
     assert found["kafka.server.ReplicaManager"] == "INFO"
 

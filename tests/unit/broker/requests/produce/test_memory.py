@@ -71,7 +71,7 @@ CASES = {
 
 @pytest.mark.parametrize(("records", "prepare", "error"), CASES.values(), ids=CASES)
 def test_no_reference_cycle_keeps_a_request(broker, records, prepare, error, caplog):
-    caplog.set_level("CRITICAL", "broker.replication.replica_manager")  # a captured record would keep the error
+    caplog.set_level("CRITICAL", "broker")  # a captured record would keep the error
     create_topic(broker, topic := fresh_name())
     if prepare is not None:
         prepare(broker, topic)
