@@ -67,7 +67,7 @@ class QuietTrim:
         self._was_busy = False
 
     def check(self) -> None:
-        """To be called every `TRIM_CHECK_MS`."""
+        """Return freed memory to the system if the process was busy and is now quiet. Call it every `TRIM_CHECK_MS`."""
         if sys.platform == "win32":
             return
         used_s = self._cpu_seconds()

@@ -32,7 +32,10 @@ def is_provider_key(name: str) -> bool:
 
 
 def has_placeholder(text: str) -> bool:
-    """In linear time, unlike a search with the pattern: the text may come from a request."""
+    """Whether the text has a `${provider:...}` placeholder.
+
+    It takes linear time, unlike a search with the pattern, because the text may come from a request.
+    """
     return any(":" in part.partition("${")[2] for part in text.split("}")[:-1])
 
 
@@ -115,7 +118,10 @@ class _Providers:
         return self._environment[key]
 
     def _allowed(self, provider: str, path: str) -> Path:
-        """As on Kafka, `..` is removed before the comparison, and symbolic links are not examined."""
+        """The path to read. Raises ValueError unless it is within the provider's `allowed.paths`, if those are set.
+
+        As on Kafka, `..` is removed before the comparison, and symbolic links are not examined.
+        """
         if not path:
             raise ValueError("this provider needs a path: ${provider:path:key}")
         setting, allowed = self._parameter(provider, "allowed.paths")

@@ -52,7 +52,9 @@ class Timeouts(NamedTuple):
 def post(
     url: str, headers: Mapping[str, str], body: bytes, tls: ssl.SSLContext | None, timeouts: Timeouts, clock: Clock
 ) -> Answer:
-    """Uses no proxy and follows no redirect: the body is a secret, and goes where it was meant to go or nowhere.
+    """Send a POST request that holds a secret, and return the response.
+
+    Uses no proxy and follows no redirect: the body is a secret, and goes where it was meant to go or nowhere.
 
     Raises OSError, also for a response that is not HTTP or too large.
     """
@@ -62,7 +64,9 @@ def post(
 def get(
     url: str, headers: Mapping[str, str], tls: ssl.SSLContext | None, timeout_ms: int, clock: Clock, max_bytes: int
 ) -> Answer:
-    """Uses the proxy of the environment and follows redirects, which share the timeout. Raises as `post`.
+    """Send a GET request, and return the response.
+
+    Uses the proxy of the environment and follows redirects, which share the timeout. Raises as `post`.
 
     A redirect never leads from HTTPS to HTTP, and credentials do not follow one to another server.
     """

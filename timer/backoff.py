@@ -13,7 +13,10 @@ _MAX_DOUBLINGS: Final = 63
 
 @dataclass(frozen=True, slots=True)
 class Backoff(Generic[N]):
-    """Both are in the caller's unit. No wait exceeds `limit`, not even the first."""
+    """An exponential backoff from `first` up to `limit`.
+
+    Both are in the caller's unit. No wait exceeds `limit`, not even the first.
+    """
 
     first: N
     limit: N

@@ -15,15 +15,15 @@ class Chance(Protocol):
     """Where randomness comes from."""
 
     def random(self) -> float:
-        """At least 0.0 and below 1.0."""
+        """A random float of at least 0.0 and below 1.0."""
         ...
 
     def randrange(self, start: int, stop: int | None = None, /) -> int:
-        """At least `start` and below `stop`; with one argument, at least 0 and below that."""
+        """A random integer of at least `start` and below `stop`; with one argument, at least 0 and below that."""
         ...
 
     def randbytes(self, n: int, /) -> bytes:
-        """`n` bytes."""
+        """`n` random bytes."""
         ...
 
 

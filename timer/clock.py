@@ -65,9 +65,9 @@ class SystemClock:
 
 
 class UnfrozenClock(SystemClock):
-    """For deadlines in a user's process, where a mock or a library such as freezegun may have stopped `time.monotonic`.
+    """A clock that keeps running where a mock or a library such as freezegun has stopped `time.monotonic`.
 
-    Its source is bound when this module is imported.
+    It is for deadlines in a user's process. Its source is bound when this module is imported.
     """
 
     if sys.platform == "win32":
@@ -154,6 +154,9 @@ def pause(clock: Clock, duration_ms: float) -> None:
 
 
 def is_never(duration_ms: float) -> bool:
-    """Settings say "never" with the largest long. Locks and Kafka's clients count nanoseconds in 64 bits, which hold
-    292 years, so they must be given no limit instead."""
+    """Whether a duration is so long that it means no limit.
+
+    Settings say "never" with the largest long. Locks and Kafka's clients count nanoseconds in 64 bits, which hold 292
+    years, so they must be given no limit instead.
+    """
     return duration_ms > _LONGEST_MS

@@ -79,7 +79,7 @@ class ThreadExecutor:
         self._queue: queue.SimpleQueue[Work | None] = queue.SimpleQueue()
 
     def allow_spares(self) -> None:
-        """Its work need not run in order, so more threads may join those that are stuck."""
+        """Let spare threads join those that are stuck. Only for an executor whose work need not run in order."""
         if self._workers is not None:
             self._workers.crews[self] = self._relieve
 

@@ -20,10 +20,12 @@ class _Condition:
 
 
 class Lasting(Generic[K]):
-    """A subject's condition begins when it is first mentioned, and is news once it has lasted `patience_ms`.
+    """Decides when a condition has lasted long enough to be warned of.
 
-    It is news again when its description changes, or after `again_ms`. The caller bounds the subjects.
-    Lock-free, except `new_among`: a race about one subject can only repeat or delay a warning.
+    A subject's condition begins when it is first mentioned, and is news once it has lasted `patience_ms`.
+
+    It is news again when its description changes, or after `again_ms`. The caller bounds the subjects. Lock-free,
+    except `new_among`: a race about one subject can only repeat or delay a warning.
     """
 
     def __init__(self, now_ms: Callable[[], int], patience_ms: int = PATIENCE_MS, again_ms: float = math.inf) -> None:
@@ -33,12 +35,15 @@ class Lasting(Generic[K]):
         self._conditions: dict[K, _Condition] = {}
 
     def note(self, subject: K) -> int:
-        """The condition holds. Returns the milliseconds for which it has lasted."""
+        """Record that the subject's condition holds. Returns the milliseconds for which it has lasted."""
         now_ms = self._now_ms()
         return now_ms - self._conditions.setdefault(subject, _Condition(now_ms)).since_ms
 
     def is_new(self, subject: K, what: object = None, lasted_ms: float | None = None) -> bool:
-        """The condition holds; whether to tell `what` of it now. `lasted_ms` is for a caller that knows its age."""
+        """Record that the subject's condition holds, and return whether to report `what` now.
+
+        `lasted_ms` is for a caller that knows its age.
+        """
         now_ms = self._now_ms()
         known = self._conditions.setdefault(subject, _Condition(now_ms))
         is_early = (now_ms - known.since_ms if lasted_ms is None else lasted_ms) < self._patience_ms
@@ -49,10 +54,10 @@ class Lasting(Generic[K]):
         return True
 
     def new_among(self, subjects: Collection[K], lasted_ms: float | None = None) -> list[K]:
-        """The conditions of these hold, and all others are over. Returns those to tell of now."""
+        """Record that the conditions of these subjects hold and all others are over. Returns those to report now."""
         self._conditions = {each: self._conditions[each] for each in subjects if each in self._conditions}
         return [each for each in subjects if self.is_new(each, lasted_ms=lasted_ms)]
 
     def end(self, subject: K) -> None:
-        """It is well again, and whatever comes next must last anew."""
+        """Forget the subject's condition, so that the next one must last anew."""
         self._conditions.pop(subject, None)

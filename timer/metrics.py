@@ -54,7 +54,7 @@ class Metrics(Protocol):
     def family(
         self, group: str, type_: str, tags: Sequence[str], names: Sequence[str], read: Callable[[T], Sequence[float]]
     ) -> Family[T]:
-        """Such values of objects that will be told; `tags` are names as they are shown. Made on first use."""
+        """The family of gauges with these names, made on first use. `tags` are the tags' names as they are shown."""
 
     def meter(self, group: str, type_: str, name: str, **tags: str) -> Meter:
         """A meter, made on first use."""

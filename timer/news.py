@@ -14,7 +14,10 @@ LIMIT: Final = 1_000
 
 
 class News:
-    """Thread-safe. Subjects beyond `limit` are forgotten, those first that were told of longest ago."""
+    """Remembers what was last reported of each subject, so that a warning is not repeated.
+
+    Thread-safe. Subjects beyond `limit` are forgotten, those first that were told of longest ago.
+    """
 
     def __init__(self, clock: Clock, again_ms: int = AGAIN_MS, limit: int = LIMIT) -> None:
         self._clock = clock
@@ -37,7 +40,7 @@ class News:
             return True
 
     def is_over(self, subject: Hashable) -> bool:
-        """It is well again, and whatever comes next is new. Whether anything had been told of it."""
+        """Forget the subject, so that whatever comes next is new. Returns whether anything had been reported of it."""
         if subject not in self._told:  # lock-free: one look, and almost always enough
             return False
         with self._lock:

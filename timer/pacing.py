@@ -22,7 +22,10 @@ _ITEMS_PER_CHECK = 128
 
 
 class Pacer:
-    """`turns` counts how often the loops have served requests. Lock-free: a race only adds or omits one pause."""
+    """Pauses background work while the event loops are busy.
+
+    `turns` counts how often the loops have served requests. Lock-free: a race only adds or omits one pause.
+    """
 
     def __init__(self, clock: Clock, turns: Callable[[], int]) -> None:
         self._clock = clock
@@ -51,7 +54,10 @@ def begin_pacing(pacer: Pacer) -> None:
 
 
 def give_way() -> None:
-    """Call it about every millisecond, and without a lock that requests need."""
+    """Pause the calling background thread if the event loops are busy.
+
+    Call it about every millisecond, and without a lock that requests need.
+    """
     if _pacer is not None:
         _pacer.give_way()
 

@@ -37,7 +37,10 @@ class _Probe:
 
 
 class AnyBroker:
-    """It is thread-safe, and runs at most one probe for each address."""
+    """Chooses a broker that responds, by probing the known addresses.
+
+    It is thread-safe, and runs at most one probe for each address.
+    """
 
     def __init__(
         self, bootstrap: Sequence[BrokerAddress], pool: ConnectionPool, clock: Clock, waits: LongWaits

@@ -99,7 +99,9 @@ class _Flag(Protocol):
 
 
 class ClusterClient:
-    """Thread-safe; `close` it, or use it as a context manager. Times are milliseconds.
+    """A blocking client that sends each request to the right broker of a cluster, and retries.
+
+    Thread-safe; `close` it, or use it as a context manager. Times are milliseconds.
 
     A call that goes on failing with an error that may pass (a leader election, say) returns the last answer when its
     time is over, so the caller sees the broker's own error; where there was no answer it raises `ClusterUnavailable`.
@@ -129,13 +131,14 @@ class ClusterClient:
         on_lost_response: Callable[[Request], None] | None = None,
         spares: Spares | None = None,
     ) -> None:
-        """`bootstrap` is `host:port,host:port` or a list. `topic_patience_ms` is how long a topic that a broker does
-        not know is asked for again, as it may have been made a moment ago. Raises ValueError for an address that is
-        none.
+        """Create a client for the cluster at `bootstrap`.
 
-        With `api_timeout_ms`, a call has that much time once the cluster has been reached, and a request that is
-        safe to repeat is sent again after `request_timeout_ms`. The first response sets `reached`, an event that the
-        clients of one job can share.
+        `bootstrap` is `host:port,host:port` or a list. `topic_patience_ms` is how long a topic that a broker does not
+        know is asked for again, as it may have been made a moment ago. Raises ValueError for an address that is none.
+
+        With `api_timeout_ms`, a call has that much time once the cluster has been reached, and a request that is safe
+        to repeat is sent again after `request_timeout_ms`. The first response sets `reached`, an event that the clients
+        of one job can share.
 
         An address's connect timeout and reconnect backoff double with each failure, up to their maximums. A connection
         that was idle for `max_idle_ms` (-1: no limit) is replaced, because a firewall may have forgotten it.
@@ -269,7 +272,7 @@ class ClusterClient:
             self._pause(min(self._backoff_ms.first, left))
 
     def forget_topics(self, names: Iterable[str]) -> None:
-        """Their leaders may have been replaced: the next call asks for them again."""
+        """Drop the cached metadata of these topics, so that the next call asks for their leaders again."""
         with self._condition:
             for name in names:
                 self._topics.pop(name, None)
@@ -402,7 +405,10 @@ class ClusterClient:
         return self._clock.monotonic_ms() + limit
 
     def _default_timeout_ms(self) -> int:
-        """A wrong address should fail soon, whereas a cluster that was reached before is likely to return."""
+        """The timeout of a call that gives none. It is at most the request timeout until the cluster has been reached.
+
+        A wrong address should fail soon, whereas a cluster that was reached before is likely to return.
+        """
         limit = self._api_timeout_ms or self._request_timeout_ms
         return limit if self._reached.is_set() else min(limit, self._request_timeout_ms)
 
@@ -532,6 +538,6 @@ def parse_bootstrap(bootstrap: str | Sequence[str]) -> list[BrokerAddress]:
 
 
 def _more_telling(before: Exception | None, last: Exception) -> Exception:
-    """The last attempt may have had little time, to connect or to be answered: what went wrong before tells more."""
+    """The error to report: the earlier one if the last is a timeout, as that attempt may have had little time."""
     timed_out = isinstance(last, RequestTimedOut) or isinstance(last.__cause__, TimeoutError)
     return before if before is not None and timed_out else last

@@ -125,7 +125,10 @@ class Connection:
         sock.settimeout(timeout_ms / 1000)
 
     def _outwait(self, sock: socket.socket, event: int, deadline_ms: int) -> None:
-        """After a timeout: return when the socket is ready. Raises at the deadline, or if the broker has left."""
+        """Keep waiting after a socket timeout, until the socket is ready.
+
+        Raises at the deadline, or if the broker has left the cluster.
+        """
         if self._has_left is not None:
             with getattr(selectors, "PollSelector", selectors.DefaultSelector)() as selector:
                 selector.register(sock, event)
@@ -146,7 +149,7 @@ class Connection:
         return len(self._in_flight)
 
     def fileno(self) -> int:
-        """For waiting until the response to the one request in flight begins to arrive."""
+        """The socket's descriptor, for waiting until the response to the one request in flight begins to arrive."""
         return self._socket.fileno()
 
     def send_request(self, message: Request, version: int, *, answered: bool = True) -> int:
@@ -303,7 +306,7 @@ class Connection:
 
 
 def _wrapped(sock: socket.socket, host: str, wrap: SocketWrapper) -> tuple[socket.socket, Session | None]:
-    """Closes what it cannot secure."""
+    """Apply `wrap` to a socket, and return the result with its session, if any. Closes the socket if that fails."""
     try:
         made = wrap(sock, host)
         return made if isinstance(made, Secured) else (made, None)

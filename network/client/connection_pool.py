@@ -240,7 +240,7 @@ class ConnectionPool:
         return max(1, deadline_ms - self._clock.monotonic_ms())
 
     def _history(self, broker: BrokerAddress) -> _History:
-        """The caller holds the lock."""
+        """The history of a broker's address, created on first use. The caller holds the lock."""
         history = self._histories.setdefault((broker.host, broker.port), _History())
         if len(self._histories) > KNOWN_ADDRESSES:
             self._histories.popitem(last=False)
@@ -305,7 +305,10 @@ class ConnectionPool:
         return connection
 
     def _spare(self, broker: BrokerAddress, has_left: Callable[[], bool]) -> Connection | None:
-        """It counts as new, so its broker has to show that it responds."""
+        """Take a spare connection to the broker that is still open, or return None.
+
+        It counts as new, so its broker has to show that it responds.
+        """
         while self._spares is not None and (connection := self._spares.take(broker.host, broker.port)):
             if not _was_closed_by_peer(connection):
                 connection.adopt(self._send_timeout_ms, has_left)
@@ -370,7 +373,10 @@ class ConnectionPool:
 
 
 def _was_closed_by_peer(connection: Connection) -> bool:
-    """Nothing else makes an idle connection readable. A request on it would fail, and not all can be repeated."""
+    """Whether the peer has closed an idle connection.
+
+    Nothing else makes an idle connection readable. A request on it would fail, and not all can be repeated.
+    """
     with getattr(selectors, "PollSelector", selectors.DefaultSelector)() as selector:  # poll needs no descriptor
         selector.register(connection.fileno(), selectors.EVENT_READ)
         return bool(selector.select(0))

@@ -35,7 +35,10 @@ SECURITY_KEYS = _TRANSLATED | {"ssl.crl.location", "enable.ssl.certificate.verif
 
 
 def parse_client_file(text: str, parse_properties: ParseProperties) -> Mapping[str, str]:
-    """A librdkafka file has plain `key=value` lines: a backslash in it is no escape."""
+    """Parse a client file in either format: Java properties or librdkafka's.
+
+    A librdkafka file has plain `key=value` lines: a backslash in it is no escape.
+    """
     pairs = (line.strip().partition("=") for line in text.split("\n"))
     plain = {name.strip(): value for name, equals, value in pairs if equals and not name.startswith("#")}
     is_java = "sasl.jaas.config" in plain or _TRANSLATED.isdisjoint(plain)

@@ -32,7 +32,10 @@ class _Wait:
 
 
 class LongWaits:
-    """It is thread-safe, and does nothing without `warn`. A thread runs only around calls that may block."""
+    """Reports through `warn` what a client has been waiting for.
+
+    It is thread-safe, and does nothing without `warn`. A thread runs only around calls that may block.
+    """
 
     def __init__(
         self, clock: Clock, warn: Callable[[str], None] | None = None, bootstrap: Iterable[BrokerAddress] = ()

@@ -27,7 +27,10 @@ _LOOKUP_MS: Final = 2_000
 
 
 class Lookout:
-    """It is thread-safe. One lookup runs at a time, on its own thread, since the other broker may be silent too."""
+    """Finds out from another broker whether a silent one has left the cluster.
+
+    It is thread-safe. One lookup runs at a time, on its own thread, since the other broker may be silent too.
+    """
 
     def __init__(self, pool: ConnectionPool, brokers: AnyBroker, clock: Clock) -> None:
         self._pool = pool
@@ -38,7 +41,10 @@ class Lookout:
         """When the last lookup ended, and the members that it found. Lock-free: it is replaced as a whole."""
 
     def has_left(self, silent: BrokerAddress) -> bool:
-        """It does not wait, so ask again while the silence lasts. It is never true of a bootstrap address."""
+        """Whether a recent lookup shows that the silent broker has left the cluster. Starts a lookup if one is due.
+
+        It does not wait, so ask again while the silence lasts. It is never true of a bootstrap address.
+        """
         if silent.id < 0:
             return False
         ended_ms, members = self._last

@@ -27,7 +27,10 @@ Openings = set["PeerConnection"]
 
 
 class PeerConnection(Connection):
-    """One thread at a time sends requests. The first request raises what the constructor of `Connection` would."""
+    """A connection to another broker, which `close` can interrupt even while it opens.
+
+    One thread at a time sends requests. The first request raises what the constructor of `Connection` would.
+    """
 
     def __init__(self, *arguments: Any, openings: Openings | None = None, **named: Any) -> None:
         super().__init__(*arguments, **named)
@@ -41,7 +44,10 @@ class PeerConnection(Connection):
         self._dial = dial
 
     def call(self, message: Request, version: int, timeout_ms: int | None = None) -> Any:
-        """`timeout_ms` also limits the wait for the opening, which then continues for the next request."""
+        """Wait until the connection is open, send one request and return its response.
+
+        `timeout_ms` also limits the wait for the opening, which then continues for the next request.
+        """
         if not self._is_open:
             self._await_open(timeout_ms)
         return super().call(message, version, timeout_ms)

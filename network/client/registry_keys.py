@@ -50,7 +50,10 @@ def _first(settings: Mapping[str, str], keys: tuple[str, ...]) -> str:
 
 
 def _login(settings: Mapping[str, str], in_urls: set[str]) -> tuple[str | None, str | None]:
-    """No message repeats a value, which may be a password."""
+    """The registry's user and password, from the settings or the URLs.
+
+    Raises ValueError. No message repeats a value, which may be a password.
+    """
     source, info = _first(settings, _SOURCE).upper(), _first(settings, _USER_INFO)
     if source not in ("", "URL", "USER_INFO", "SASL_INHERIT"):
         raise ValueError(f"{_SOURCE[0]} must be USER_INFO, URL or SASL_INHERIT")

@@ -117,7 +117,10 @@ def compile_java(pattern: str) -> re.Pattern[str]:
 
 
 class _Translation:
-    """Flags are applied here, to each atom, because Python allows them only at the start of a pattern."""
+    """The translation of one Java pattern.
+
+    Flags are applied here, to each atom, because Python allows them only at the start of a pattern.
+    """
 
     def __init__(self, pattern: str) -> None:
         self._text = _QUOTED.sub(_unquoted, pattern)
@@ -155,7 +158,7 @@ class _Translation:
         return _set_expression(self._any_case(_set_of(char)))
 
     def _group(self) -> str:
-        """After `(`."""
+        """Translate the opening of a group, or a change of flags, after its `(`."""
         self._outer_flags.append(self._flags)
         if not self._accept(r"\?"):
             self._groups += 1
@@ -177,7 +180,7 @@ class _Translation:
         return ""
 
     def _escape(self) -> str:
-        """After a backslash outside a class."""
+        """Translate an escape outside a character class, after its backslash."""
         if sequence := self._accept(f"[{''.join(_SEQUENCES)}]"):
             return _SEQUENCES[sequence[0]]
         if self._accept("k"):
@@ -191,7 +194,7 @@ class _Translation:
         return f"(?ai:{reference})" if "i" in self._flags else f"(?:{reference})"
 
     def _escaped_characters(self) -> int:
-        """After a backslash."""
+        """Parse an escape after its backslash, and return the set of characters that it matches."""
         char = self._take()
         if char in "dDwWsShHvV":
             return _ESCAPED[char] if char.islower() else _ALL ^ _ESCAPED[char.lower()]
@@ -210,7 +213,7 @@ class _Translation:
         return _set_of(_CONTROLS.get(char, char))
 
     def _class(self) -> int:
-        """After `[`: a union, or the intersection of several."""
+        """Parse a character class after its `[`, and return its set: a union, or the intersection of several."""
         negated = self._accept(r"\^")
         start = self._skip_comments()
         members, union = _ALL, 0
@@ -274,7 +277,7 @@ def _code_point(kind: str, digits: str) -> int:
 
 
 def _group_number(number: str, rest: str, groups: int) -> str:
-    """A group reference takes further digits only while they name a group that exists."""
+    """The number of a group reference. It takes further digits from `rest` only while they name a group that exists."""
     for digit in rest:
         if digit not in "0123456789" or int(number + digit) > groups:
             break
@@ -323,7 +326,7 @@ def _named_set(name: str, ignore_case: bool) -> int | None:
 
 
 def _in_any_case(members: int) -> int:
-    """With the other case of its ASCII letters, as `(?i)` means it."""
+    """The set with the other case of its ASCII letters added, as `(?i)` means it."""
     return members | (members & _UPPER) << 32 | (members & _LOWER) >> 32
 
 

@@ -56,7 +56,7 @@ def _has_rounded(value: Any) -> bool:
 
 
 def _with_all_digits(value: Any, encoder: json.JSONEncoder) -> str:
-    """The standard encoder has no hook for the text of a number."""
+    """Encode a value as JSON, with the text of each `RoundedFloat`. The standard encoder has no hook for that."""
     if isinstance(value, dict):
         pairs = ((encoder.encode(key), _with_all_digits(each, encoder)) for key, each in value.items())
         return "{" + encoder.item_separator.join(map(encoder.key_separator.join, pairs)) + "}"

@@ -28,7 +28,7 @@ def read_at_most(file: IO[bytes], max_bytes: int) -> bytes:
 
 
 def load_json(text: str | bytes, parse_float: Callable[[str], Any] | None = None) -> Any:
-    """Raises ValueError, which is a `LimitError` beyond `MAX_DEPTH`."""
+    """Parse JSON text. Raises ValueError, which is a `LimitError` beyond `MAX_DEPTH`."""
     try:
         value = json.loads(text, parse_float=parse_float)
     except RecursionError:
@@ -37,7 +37,7 @@ def load_json(text: str | bytes, parse_float: Callable[[str], Any] | None = None
 
 
 def load_toml(text: str) -> dict[str, Any]:
-    """Raises ValueError, which is a `LimitError` beyond `MAX_DEPTH`."""
+    """Parse TOML text. Raises ValueError, which is a `LimitError` beyond `MAX_DEPTH`."""
     import tomllib
 
     # The parser's time and memory are quadratic in the parts of a dotted key.

@@ -23,7 +23,10 @@ class NoTokenNow(OSError):
 
 @dataclass(frozen=True, slots=True)
 class AccessToken:
-    """Times are milliseconds of the wall clock. Its text shows nothing of the token."""
+    """A bearer token, with the times at which it was issued and expires.
+
+    Times are milliseconds of the wall clock. Its text shows nothing of the token.
+    """
 
     text: str = field(repr=False)
     expires_ms: int
@@ -33,7 +36,7 @@ class AccessToken:
 
 
 def read_token(text: str, subject_claim: str = "sub", extensions: Mapping[str, str] | None = None) -> AccessToken:
-    """Of a JSON web token, as Kafka's clients want one. Raises `TokenError`."""
+    """Parse a JSON web token, which must have an expiry and a subject, as for Kafka's clients. Raises `TokenError`."""
     if len(text) > MAX_BYTES:
         raise TokenError(f"the token has more than {MAX_BYTES} characters")
     parts = text.split(".")

@@ -51,7 +51,7 @@ class ClientCredentials:
 
 
 class TokenEndpoint:
-    """Times are milliseconds."""
+    """Fetches tokens from an identity provider by client credentials. Times are milliseconds."""
 
     def __init__(
         self,
@@ -62,8 +62,11 @@ class TokenEndpoint:
         backoff_ms: tuple[int, int],
         clock: Clock,
     ) -> None:
-        """`context` is asked for each connection, and there for `https:`; `backoff_ms` is the first wait, and how long
-        all tries together may take before the last begins."""
+        """Create a client of the endpoint at `url`.
+
+        `context` is asked for each connection, and there for `https:`; `backoff_ms` is the first wait, and how long all
+        tries together may take before the last begins.
+        """
         self._url = url
         self._name = f"the token endpoint {shown(url)}"
         self._credentials = credentials
@@ -113,7 +116,10 @@ class TokenEndpoint:
 
 
 def _is_truncated(answer: Answer) -> bool:
-    """A response without Content-Length ends with its connection, so only its content shows that it was cut off."""
+    """Whether the body is empty, or a JSON object without its end.
+
+    A response without Content-Length ends with its connection, so only its content shows that it was cut off.
+    """
     body = answer.body.strip()
     return not body or (body.startswith(b"{") and not body.endswith(b"}"))
 

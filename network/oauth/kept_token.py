@@ -41,7 +41,10 @@ _RANGES = (("window.factor", 0.5, 1.0), ("window.jitter", 0.0, 0.25), ("min.peri
 
 
 def read_rules(value: Callable[[str], Any]) -> RefreshRules:
-    """`value` gives the value of a key, typed or as text, or None. Raises ValueError for one out of its range."""
+    """Read the `sasl.login.refresh.*` settings.
+
+    `value` gives the value of a key, typed or as text, or None. Raises ValueError for one out of its range.
+    """
     found: list[Any] = []
     for (name, low, high), default in zip(_RANGES, RefreshRules(), strict=True):
         key = f"sasl.login.refresh.{name}"
@@ -73,7 +76,7 @@ def refresh_ms(token: AccessToken, now_ms: int, rules: RefreshRules) -> int:
 
 
 class KeptToken:
-    """Thread-safe."""
+    """Keeps one token for many connections, and refreshes it before it expires. Thread-safe."""
 
     def __init__(self, fetch: Fetch, rules: RefreshRules, clock: Clock) -> None:
         self._fetch = fetch

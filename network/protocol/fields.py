@@ -59,7 +59,7 @@ class Schema(Protocol):
 
 
 class MessageSchema(Schema, Protocol):
-    """And of the class of a message."""
+    """What the compilers ask of the class of a message."""
 
     API_KEY: ClassVar[int]
     FLEXIBLE_VERSION: ClassVar[int]

@@ -136,7 +136,7 @@ def _decode_short_header(frame: Buffer) -> tuple[RequestHeader, int]:
 
 
 def encode_request_header(header: RequestHeader) -> bytes:
-    """Without the frame's size."""
+    """Encode a request header, without the frame's size."""
     spec = API[header.api_key]
     version = spec.request_header_version(header.api_version)
     try:

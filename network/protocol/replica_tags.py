@@ -71,12 +71,12 @@ class History(IntEnum):
 
     @property
     def stays_out(self) -> bool:
-        """Of the ISR."""
+        """Whether a replica with this history stays out of the ISR."""
         return self in (History.AHEAD, History.FOREIGN, History.MISMATCHED)
 
 
 class Guidance(Message, flexible=0):
-    """From the controller, about one partition."""
+    """What the controller tells a replica about the completeness of one partition."""
 
     is_guarded: bool = boolean(default=True)
     """The controller acts on reports about this partition, so a replica in doubt must not lead."""
@@ -98,7 +98,7 @@ class Guidance(Message, flexible=0):
     """With `odradek.replicas.share.machines`, in place of `machines`: their number, without replicas being added."""
 
     def __hash__(self) -> int:  # type: ignore[override]
-        """It is part of a replica's state, and is not changed there."""
+        """Hash the fields. A guidance is part of a replica's state, and is not changed there."""
         return hash((self.is_guarded, self.is_chosen, self.has_eligible, self.unclean_epoch))
 
 
@@ -108,7 +108,7 @@ class EpochStart(Struct):
 
 
 class Report(Struct):
-    """From a replica, about its log in the partition's `leader_epoch`."""
+    """A replica's report on its log in the partition's `leader_epoch`."""
 
     topic: str = string()
     partition: int = int32()
@@ -148,7 +148,7 @@ class TopicMinIsr(Struct):
 
     @classmethod
     def of(cls, topic: str, configured: int) -> TopicMinIsr:
-        """`configured` is 0 for the default."""
+        """The entry for a topic's `min.insync.replicas`. `configured` is 0 for the default."""
         return cls(topic=topic, min_isr=configured or 1, is_default=not configured)
 
 
@@ -158,7 +158,10 @@ class StalledReplica(Struct):
 
 
 class EpochWish(Struct):
-    """From the leader in `leader_epoch`, whose remote store has seen the epochs before `wanted`."""
+    """A request for the leader epoch `wanted`, from the leader in `leader_epoch`.
+
+    Its remote store has seen the epochs before that.
+    """
 
     topic: str = string()
     partition: int = int32()
@@ -167,7 +170,10 @@ class EpochWish(Struct):
 
 
 class Handover(Struct):
-    """From the leader in `leader_epoch`, whose disk is full or slow. The `successors` have room, and quick disks."""
+    """A request to hand over a partition, from the leader in `leader_epoch`, whose disk is full or slow.
+
+    The `successors` have room, and quick disks.
+    """
 
     topic: str = string()
     partition: int = int32()
@@ -206,7 +212,7 @@ class PlannedChange(Struct):
 
 
 class PlannedChanges(Message, flexible=0):
-    """From the controller, first to their successor and then to their leader."""
+    """The controller's notice of planned leader changes, sent first to their successor and then to their leader."""
 
     number: int = int64()
     changes: list[PlannedChange] = array(PlannedChange)
@@ -215,7 +221,7 @@ class PlannedChanges(Message, flexible=0):
 
 
 class Drained(Struct):
-    """From a leader: a longer wait would not help these of the `PlannedChanges`."""
+    """A leader's report of those `PlannedChanges` that a longer wait would not help."""
 
     controller_epoch: int = int32()
     number: int = int64()
@@ -244,7 +250,7 @@ class WrittenTopic(Struct):
 
 
 class LogsWanted(Message, flexible=0):
-    """From the controller, before it widens these topics."""
+    """The controller's request for a list of a broker's logs of these topics, before it widens them."""
 
     topics: list[str] = array(string)
 
@@ -256,7 +262,10 @@ class LogSize(Struct):
 
 
 class Activity(Message, flexible=0):
-    """From a broker, for the order in which the controller handles many partitions, or in response to `LogsWanted`."""
+    """A broker's report of the replicas that were written last, or of its logs in response to `LogsWanted`.
+
+    The first gives the order in which the controller handles many partitions.
+    """
 
     roles_epoch: int = int64(default=-1)
     """The broker epoch of the last LeaderAndIsr request that it has applied."""
@@ -278,7 +287,7 @@ class FullReplica(Struct):
 
 
 class DiskNotice(Message, flexible=0):
-    """From a follower to its leader, at least every second while one of its disks is nearly full.
+    """A follower's notice to its leader, sent at least every second while one of its disks is nearly full.
 
     A notice with `sync_ms` is about the speed of its disks instead, and has none of the fields about space.
     """
@@ -334,7 +343,7 @@ class Standing(Message, flexible=0):
 
 
 class Isolated(Message, flexible=0):
-    """From a broker that hears neither from its followers nor from ZooKeeper, so its metadata may be old."""
+    """A broker's notice that it hears neither from its followers nor from ZooKeeper, so its metadata may be old."""
 
     broker: int = int32()
 
@@ -346,7 +355,7 @@ class Offsets(Struct):
 
 
 class LogSummary(Message, flexible=0):
-    """From one replica to another, about its log."""
+    """What one replica tells another about the compaction and damage of its log."""
 
     clean_offset: int = int64()
     """Compaction has removed what the records below this offset supersede or abort; -1 without a cleaner."""
@@ -424,6 +433,6 @@ def is_tagged(carrier: Struct) -> bool:
 
 
 def carried(carrier: Struct, kind: type[T]) -> T | None:
-    """Raises `ProtocolError`."""
+    """Decode the message of type `kind` from a struct's tagged field; None if it has none. Raises `ProtocolError`."""
     data = None if carrier.unknown_tags is None else carrier.unknown_tags.get(TAG)
     return kind.decode(data, 0) if data else None

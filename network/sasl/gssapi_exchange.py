@@ -59,7 +59,7 @@ of who it is from now on. Raises `SaslError`."""
 
 
 class GssapiServer(ServerMechanism):
-    """The server's side."""
+    """The server's side of a GSSAPI exchange."""
 
     def __init__(self, context: SecurityContext, authorize: Authorize) -> None:
         self._context = context

@@ -64,7 +64,7 @@ def _unquoted(word: re.Match[str]) -> str:
 
 
 def _jvm_words(variable: str, text: str) -> list[str]:
-    """The JVM's own variables have quotes, but no escapes."""
+    """Split one of the JVM's own variables into options. These have quotes, but no escapes."""
     lexer = shlex.shlex(text, posix=True)
     lexer.whitespace_split, lexer.escape, lexer.commenters = True, "", ""
     try:
@@ -74,7 +74,7 @@ def _jvm_words(variable: str, text: str) -> list[str]:
 
 
 def _expanded(environment: Mapping[str, str], where: str, text: str) -> str:
-    """With `${name}` replaced by that system property, as Java does in a JAAS file."""
+    """The text with each `${name}` replaced by that system property, as Java does in a JAAS file."""
 
     def value(reference: re.Match[str]) -> str:
         name = reference[1]
@@ -103,7 +103,7 @@ class JaasFile:
     """The file that `KAFKA_OPTS` names; one without contexts if it names none."""
 
     def __init__(self, environment: Mapping[str, str]) -> None:
-        """Raises `JaasError`, without values of options."""
+        """Read the file, if one is named. Raises `JaasError`, without values of options."""
         self.path = java_property(environment, _FILE)
         self._contexts: Mapping[str, list[LoginModule]] = {}
         if self.path is None:

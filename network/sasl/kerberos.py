@@ -45,7 +45,7 @@ def library(environment: MutableMapping[str, str] | None = None) -> Any:
 
 
 def default_realm() -> str:
-    """That of the configuration, empty if there is none."""
+    """The default realm of the Kerberos configuration; empty if there is none."""
     gssapi = library()
     try:
         name = gssapi.Name("x", gssapi.NameType.kerberos_principal).canonicalize(gssapi.MechType.kerberos)
@@ -55,7 +55,7 @@ def default_realm() -> str:
 
 
 def service_name(options: Mapping[str, str], configured: str | None) -> str:
-    """That of the login module or of the configuration, which must agree. Raises `JaasError`."""
+    """The Kerberos service name, from the login module or the configuration, which must agree. Raises `JaasError`."""
     of_module = options.get("serviceName")
     if of_module is not None and configured is not None and of_module != configured:
         raise JaasError(
@@ -76,7 +76,10 @@ class KerberosLogin:
     """One principal's key table or ticket cache."""
 
     def __init__(self, options: Mapping[str, str]) -> None:
-        """Raises `JaasError`, also for a key table that is missing or has no key of the principal."""
+        """Read the options of the login module.
+
+        Raises `JaasError`, also for a key table that is missing or has no key of the principal.
+        """
         self._gssapi = library()
         self._principal = options.get("principal")
         self._keytab: str | None = None

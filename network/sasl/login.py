@@ -47,8 +47,11 @@ def login_wrapper(make: MakeMechanism, client_id: str, clock: Clock) -> SocketWr
 
 
 class SaslSession:
-    """Due after 85 to 95 % of the time that the broker keeps the session; of many connections not all at once, for that
-    depends on the port."""
+    """A connection's SASL session, which is renewed before the broker ends it.
+
+    It is due after 85 to 95 % of its lifetime. The share depends on the port, so that many connections are not all due
+    at once.
+    """
 
     def __init__(self, make: Callable[[], ClientMechanism], client_id: str, clock: Clock) -> None:
         self._make = make
@@ -60,7 +63,7 @@ class SaslSession:
         return self._due_ms is not None and self._clock.monotonic_ms() >= self._due_ms
 
     def renew(self, sock: socket.socket) -> None:
-        """Raises as `log_in` does."""
+        """Log in on the socket, and set when the next login is due. Raises as `log_in` does."""
         lifetime_ms = log_in(sock, self._make, self._client_id)
         self._due_ms = None
         if lifetime_ms > 0:
@@ -106,7 +109,7 @@ def _exchange(calls: _Calls, mechanism: ClientMechanism) -> int:
 
 
 class _Calls:
-    """One request after the other, each answered before the next."""
+    """Sends requests on a socket one at a time, and waits for each response."""
 
     def __init__(self, sock: socket.socket, client_id: str) -> None:
         self._socket = sock

@@ -13,5 +13,5 @@ def new_nonce() -> str:
 
 
 def new_salt() -> bytes:
-    """For a password that is stored."""
+    """A random salt for a password that is stored."""
     return secrets.token_bytes(_BYTES)

@@ -49,12 +49,12 @@ ValidateExtensions = Callable[[OAuthToken, Mapping[str, str]], Mapping[str, str]
 
 
 def any_extensions(token: OAuthToken, extensions: Mapping[str, str]) -> Mapping[str, str]:
-    """Whatever a client adds is well."""
+    """The extension check that refuses none of a client's extensions."""
     return {}
 
 
 class OAuthBearerServer(ServerMechanism):
-    """The server's side."""
+    """The server's side of an OAUTHBEARER exchange."""
 
     def __init__(self, validate: ValidateToken, check_extensions: ValidateExtensions = any_extensions) -> None:
         self.refusal: str | None = None
@@ -97,7 +97,7 @@ class OAuthBearerServer(ServerMechanism):
 
 
 class OAuthBearerClient:
-    """The client's side."""
+    """The client's side of an OAUTHBEARER exchange."""
 
     name = NAME
 

@@ -15,7 +15,10 @@ CheckPassword = Callable[[str, str], bool]
 
 
 class PlainServer(ServerMechanism):
-    """`authorization id NUL user NUL password`; the authorization id is empty or the user."""
+    """The server's side of a PLAIN exchange.
+
+    The message is `authorization id NUL user NUL password`; the authorization id is empty or the user.
+    """
 
     def __init__(self, check: CheckPassword, listener: str = "") -> None:
         self._check = check
@@ -47,7 +50,7 @@ class PlainServer(ServerMechanism):
 
 
 class PlainClient:
-    """One message, and an empty answer to it."""
+    """The client's side of a PLAIN exchange: one message, and an empty answer to it."""
 
     name = NAME
 

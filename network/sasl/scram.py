@@ -211,7 +211,7 @@ def unescape(name: str) -> str:
 
 
 def _match(pattern: re.Pattern[str], message: bytes, what: str) -> re.Match[str]:
-    """Raises `SaslError`, without the message, for one of another form."""
+    """Match a whole SCRAM message. Raises `SaslError`, without the message, for one of another form."""
     try:
         found = pattern.fullmatch(message.decode())
     except UnicodeDecodeError:

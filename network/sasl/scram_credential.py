@@ -16,7 +16,7 @@ _PARTS = frozenset({"salt", "stored_key", "server_key", "iterations"})
 
 
 class ScramMechanism(NamedTuple):
-    """One of the two: its name, its code on the wire and its hash."""
+    """SCRAM-SHA-256 or SCRAM-SHA-512: its name, its code on the wire and its hash."""
 
     name: str
     code: int
@@ -49,7 +49,7 @@ class ScramCredential:
         return f"ScramCredential(iterations={self.iterations})"
 
     def to_text(self) -> str:
-        """As it is kept in ZooKeeper."""
+        """The credential as the text that is kept in ZooKeeper."""
         return (
             f"salt={_b64(self.salt)},stored_key={_b64(self.stored_key)},"
             f"server_key={_b64(self.server_key)},iterations={self.iterations}"
@@ -57,7 +57,7 @@ class ScramCredential:
 
     @classmethod
     def from_text(cls, text: str) -> ScramCredential:
-        """Raises ValueError, without the text, for one that has not exactly the four parts."""
+        """Parse the text of `to_text`. Raises ValueError, without the text, unless it has exactly the four parts."""
         parts = dict(item.strip().split("=", 1) for item in text.split(",") if "=" in item)
         if parts.keys() != _PARTS or len(text.split(",")) != len(_PARTS):
             raise ValueError("a SCRAM credential has missing or extra fields")
@@ -73,7 +73,7 @@ class ScramCredential:
 
 
 def salted_password(mechanism: ScramMechanism, password: str, salt: bytes, iterations: int) -> bytes:
-    """The slow step. The password is taken as it is, as Kafka does: no SASLprep."""
+    """Derive SCRAM's salted password, which is the slow step. As in Kafka, there is no SASLprep."""
     return hashlib.pbkdf2_hmac(mechanism.hash, password.encode(), salt, iterations)
 
 
@@ -102,7 +102,7 @@ def keyed(mechanism: ScramMechanism, key: bytes, message: bytes) -> bytes:
 
 
 def xor(one: bytes, other: bytes) -> bytes:
-    """Of two texts of equal length."""
+    """The bytewise XOR of two byte strings of equal length."""
     return bytes(a ^ b for a, b in zip(one, other, strict=True))
 
 

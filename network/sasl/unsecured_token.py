@@ -22,7 +22,7 @@ class UnsecuredValidator:
     """Takes every token that is well formed, in time and has the required scope."""
 
     def __init__(self, options: Mapping[str, str]) -> None:
-        """Raises ValueError for an option without sense."""
+        """Read the validator's options. Raises ValueError for an invalid one."""
         self._principal_claim = options.get(f"{_VALIDATOR}PrincipalClaimName", "").strip() or "sub"
         self._scope_claim = options.get(f"{_VALIDATOR}ScopeClaimName", "").strip() or "scope"
         self._required = tuple(options.get(f"{_VALIDATOR}RequiredScope", "").split())
@@ -31,7 +31,7 @@ class UnsecuredValidator:
             raise ValueError(f"Allowable clock skew millis must not be negative: {self._skew_ms}")
 
     def validate(self, token: str, now_ms: int) -> OAuthToken:
-        """Raises `InvalidTokenError`."""
+        """Check the claims of a token, and return its principal, expiry and scope. Raises `InvalidTokenError`."""
         claims = parse_unsecured(token)
         principal = claims.get(self._principal_claim)
         if not isinstance(principal, str) or not principal.strip():

@@ -31,8 +31,11 @@ class ListenerConfig:
 
 @dataclass(frozen=True, slots=True)
 class SocketServerConfig:
-    """Fields carry the names of the keys with `_` for `.`, without `odradek`; buffer sizes of -1 leave the system's
-    default."""
+    """The settings of a socket server.
+
+    Fields carry the names of the keys with `_` for `.`, without `odradek`; buffer sizes of -1 leave the system's
+    default.
+    """
 
     listeners: Sequence[ListenerConfig]
     broker_id: int = 0

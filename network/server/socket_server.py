@@ -146,7 +146,7 @@ class SocketServer:
         return self._data.handlers
 
     def processors(self) -> list[Processor]:
-        """All of them, for those who look on."""
+        """The processors of all listeners."""
         return [processor for plane in self._planes for processor in plane.processors]
 
     def bound_port(self, listener: str) -> int:
@@ -220,7 +220,7 @@ class SocketServer:
             processor.close_negotiated()
 
     def close_users_of(self, credential: Credential) -> None:
-        """Close the connections that have logged in with it, or are doing so."""
+        """Close the connections that have logged in with this credential, or are doing so."""
         for processor in self.processors():
             processor.close_users_of(credential)
 
@@ -312,7 +312,7 @@ class SocketServer:
         )
 
     def _bind_all(self, listeners: Iterable[ListenerConfig]) -> None:
-        """If one cannot be bound, no socket stays open."""
+        """Bind the listeners. If one cannot be bound, no socket stays open."""
         try:
             for listener in listeners:
                 self._bind(listener)
@@ -405,7 +405,7 @@ class SocketServer:
 
 
 def _gauges_of(processor: Processor) -> Iterator[tuple[tuple[str, str, str], dict[str, str], _Gauge]]:
-    """The group, type and name of each, its tags, and what reads it."""
+    """The gauges of a processor: for each its group, type and name, its tags, and the function that reads it."""
     number = str(processor.id)
     yield (GROUP, "Processor", "IdlePercent"), {"networkProcessor": number}, Processor.idle_ratio
     yield (GROUP, "RequestChannel", "ResponseQueueSize"), {"processor": number}, lambda each: each.response_queue_size

@@ -19,13 +19,19 @@ class CurrentContext:
     cannot be used leave the old one, with an error in the log."""
 
     def __init__(self, value: Callable[[str], Any], whose: str) -> None:
-        """`value` gives the value of a key, or None; `whose` connections these are is for the log."""
+        """Create the holder of a context.
+
+        `value` gives the value of a key, or None; `whose` connections these are is for the log.
+        """
         self._value = value
         self._whose = whose
         self._made: tuple[TlsSettings, ssl.SSLContext] | None = None
 
     def __call__(self) -> ssl.SSLContext:
-        """Raises ValueError when there is none, and never was one."""
+        """The context for a new connection, made again if the settings or their files have changed.
+
+        Raises ValueError if the settings cannot be used and there is no earlier context.
+        """
         made = self._made
         if made is not None and is_current(made[0], self._value):
             return made[1]
@@ -48,7 +54,10 @@ class TlsSocket(ssl.SSLSocket):
         return self.send(b"".join(parts))
 
     def shutdown(self, how: int) -> None:
-        """`SSLSocket` would drop its TLS state first, and another thread could then send in plain text."""
+        """Shut the socket down, and keep its TLS state.
+
+        `SSLSocket` would drop its TLS state first, and another thread could then send in plain text.
+        """
         socket.socket.shutdown(self, how)
 
 

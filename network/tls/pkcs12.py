@@ -28,7 +28,10 @@ _SEQUENCE = 0x30
 
 
 def trusted_by_java(data: bytes, password: str | None) -> list[bytes] | None:
-    """Certificates in DER; None if the store's certificates are encrypted with a scheme older than PBES2 with AES."""
+    """The certificates of a PKCS12 store that Java trusts, in DER.
+
+    None if they are encrypted with a scheme older than PBES2 with AES.
+    """
     try:
         bags = list(_bags(data, password))
         key_ids = {attributes.get(_LOCAL_KEY_ID) for kind, _, attributes in bags if kind != _CERTIFICATE_BAG} - {None}

@@ -87,7 +87,7 @@ class TlsSettings:
     files: tuple[tuple[str, int, int, int], ...]
 
     def server_context(self, client_auth: str) -> ssl.SSLContext:
-        """`client_auth`: none, requested, required. Raises `TlsConfigError`."""
+        """Make a server's TLS context. `client_auth` is none, requested or required. Raises `TlsConfigError`."""
         if self.keys is None:
             raise TlsConfigError(
                 "SSL key store is not specified: a listener needs ssl.keystore.location or ssl.keystore.key"
@@ -98,7 +98,7 @@ class TlsSettings:
         return context
 
     def client_context(self) -> ssl.SSLContext:
-        """Raises `TlsConfigError`."""
+        """Make a client's TLS context. Raises `TlsConfigError`."""
         context = self._context(ssl.PROTOCOL_TLS_CLIENT)
         algorithm = self.values["ssl.endpoint.identification.algorithm"] or ""
         if algorithm.lower() not in ("https", ""):
@@ -129,13 +129,19 @@ class TlsSettings:
 
 
 def load_keys(context: ssl.SSLContext, keys: KeyStore, password: str = "") -> None:
-    """Raises `ssl.SSLError`. OpenSSL never prompts for a password."""
+    """Load a private key and its chain into the context.
+
+    Raises `ssl.SSLError`. OpenSSL never prompts for a password.
+    """
     with _as_file(keys.pem) as path:
         context.load_cert_chain(path, password=password)
 
 
 def read_settings(value: Callable[[str], Any]) -> TlsSettings:
-    """`value` gives the value of a key, typed or as text, or None. Raises `TlsConfigError`."""
+    """Read the `ssl.` keys and the stores that they name.
+
+    `value` gives the value of a key, typed or as text, or None. Raises `TlsConfigError`.
+    """
     values = {key: _or_default(key, value(key)) for key in KEYS}
     for key in ("ssl.keystore.type", "ssl.truststore.type"):
         values[key] = str(values[key]).upper()
@@ -156,8 +162,10 @@ def is_current(settings: TlsSettings, value: Callable[[str], Any]) -> bool:
 def check_replaceable(
     old: KeyStore | None, new: KeyStore | None, *, allow_dn_changes: bool, allow_san_changes: bool
 ) -> None:
-    """A certificate that takes the place of another in a running broker is of the same subject, and names at least the
-    same hosts, unless that may change. Raises `TlsConfigError`."""
+    """Raise `TlsConfigError` unless the new certificate may replace the old one in a running broker.
+
+    It must have the same subject and name at least the same hosts, unless such changes are allowed.
+    """
     if old is None or new is None:
         return
     before, after = old.chain[0], new.chain[0]
@@ -227,7 +235,7 @@ def _trust_store(values: dict[str, Any]) -> tuple[bytes, ...] | None:
 
 
 def _default_trust_store() -> tuple[bytes, ...] | None:
-    """The one that replaces the system's in Java, if a system property names it."""
+    """The certificates of the trust store that replaces the system's in Java, if a system property names one."""
     try:
         location = java_property(os.environ, _JAVA_TRUST_STORE)
         password = java_property(os.environ, f"{_JAVA_TRUST_STORE}Password")
@@ -253,8 +261,11 @@ def _set_protocols(context: ssl.SSLContext, names: list[str]) -> None:
 
 
 def _set_ciphers(context: ssl.SSLContext, names: list[str]) -> None:
-    """Python's `ssl` before 3.15 chooses suites up to TLS 1.2 only; those of 1.3 are what OpenSSL's own configuration
-    offers, or the version is not."""
+    """Restrict the context to the named cipher suites, and to the TLS versions that they serve.
+
+    Python's `ssl` before 3.15 chooses suites up to TLS 1.2 only; those of 1.3 are what OpenSSL's own configuration
+    offers, or the version is not.
+    """
     if not names:
         return
     newest = [name for name in names if name in _CIPHERS_1_3]

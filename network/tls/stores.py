@@ -61,7 +61,7 @@ class KeyStore:
 
 
 def read_key_store(location: str, kind: str, password: str | None, key_password: str | None) -> KeyStore:
-    """Raises `TlsConfigError`."""
+    """Read a private key and its certificate chain from a key store file. Raises `TlsConfigError`."""
     data = _read("ssl.keystore", location, kind)
     if kind == "PEM":
         source = f"ssl.keystore.location: {location}"
@@ -85,8 +85,11 @@ def pem_key_store(
     key_source: str = "ssl.keystore.key",
     chain_source: str = "ssl.keystore.certificate.chain",
 ) -> KeyStore:
-    """Of texts in PEM; without `chain_text` the certificates stand beside the key. The sources name the texts in
-    messages. Raises `TlsConfigError`."""
+    """Read a key store from PEM texts.
+
+    Without `chain_text` the certificates stand beside the key. The sources name the texts in messages. Raises
+    `TlsConfigError`.
+    """
     if "Proc-Type: 4,ENCRYPTED" in key_text:
         raise TlsConfigError(f"{key_source}: the key is not in PKCS #8; convert it with `openssl pkcs8 -topk8`")
     keys = list(_blocks(key_text, key_source, lambda label: label.endswith("PRIVATE KEY")))
@@ -235,7 +238,7 @@ class JksStore:
     """
 
     def __init__(self, data: bytes, password: str | None) -> None:
-        """Without `password` the store's integrity is not checked, as in Java. Raises `JksError`."""
+        """Parse a JKS store. Without `password` its integrity is not checked, as in Java. Raises `JksError`."""
         self._data = data
         self._at = 0
         self._key: bytes | None = None
@@ -257,7 +260,7 @@ class JksStore:
             raise JksError("the entries of the key store do not end at its checksum")
 
     def private_key(self, password: str | None) -> bytes | None:
-        """In PKCS 8; None without one. Raises `JksError` for the wrong password."""
+        """The private key in PKCS 8, or None if the store has none. Raises `JksError` for the wrong password."""
         return None if self._key is None else _uncover(self._key, password)
 
     def _entry(self, version: int) -> None:

@@ -99,7 +99,10 @@ class DecoderSource(Source):
         return f"str({encoded}, 'utf-8')" if self.views else f"{encoded}.decode()"
 
     def count_entries(self, count: str, path: str) -> None:
-        """So many elements or tagged fields of `path` follow. This form has no bound but the size of the frame."""
+        """Emit the check that `count` more elements or tagged fields of `path` are allowed.
+
+        This form emits none: it has no bound but the size of the frame.
+        """
 
     def spend(self, left: str, count: str) -> None:
         """Take `count` entries from the variable `left`, for a form that has a bound."""
@@ -257,7 +260,7 @@ class DecoderSource(Source):
         return count
 
     def content(self, target: str, kind: str, count: str, path: str) -> None:
-        """string, bytes, records"""
+        """Read `count` bytes into `target`, as a string, bytes or records."""
         stop = self.name("q")
         self.emit(f"{stop} = p + {count}")
         with self.block(f"if {stop} > end:"):

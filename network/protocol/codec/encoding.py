@@ -29,9 +29,10 @@ COPY_BELOW: Final = 4096
 
 
 class Encoded(list[Any]):
-    """The elements, and in `parts` their bytes in the version of the response, which the encoder takes instead.
+    """A list of elements that are already encoded: `parts` has their bytes in the version of the response.
 
-    Only the arrays of structs named in `ELEMENTS` are checked for it, so that no other message pays for the check.
+    The encoder takes those instead. Only the arrays of structs named in `ELEMENTS` are checked for it, so that no other
+    message pays for the check.
     """
 
     ELEMENTS = frozenset({"MetadataResponseTopic"})
@@ -268,7 +269,7 @@ class EncoderSource(Source):
             yield
 
     def sized(self, value: str, field: Field, nullable: bool, path: str) -> None:
-        """string, bytes, records"""
+        """Write a string, bytes or records value with its length."""
         content, count = self.name("s"), self.name("n")
         size = f"len({content})"
         if field.kind == "records":

@@ -49,7 +49,10 @@ class PartlyEncoded(list[Row | bytes]):
 
 
 def compile_decoder(message: type[MessageSchema], version: int, is_whole: bool = False) -> Decoder:
-    """Bytes after the message are ignored, unless it must be the whole of the data."""
+    """Compile a function that decodes a message into a flat row.
+
+    Bytes after the message are ignored, unless it must be the whole of the data.
+    """
     source = _RowDecoder(message, version, views=True)
     source.emit("view = data; end = len(data)")
     with source.reporting(primitives.BAD_BYTES, primitives.malformed):
@@ -144,7 +147,10 @@ class _RowDecoder(_RowSource, DecoderSource):
         self.emit(f"p, left = skip_tags(data, p, {count}, end, left)")
 
     def each(self, target: str, element: Field, count: str, path: str) -> None:
-        """Structs of numbers are equally long if their texts are empty and they have no tags. One call reads them."""
+        """Read the elements of an array, with one call where they are structs of numbers of equal length.
+
+        They are equally long if their texts are empty and they have no tags.
+        """
         fields = present(element.struct, self.version) if element.struct else []
         numbers = [field for field in fields if field.kind in FIXED_FORMATS]
         texts = fields[len(numbers) :]
@@ -194,7 +200,7 @@ class _RowEncoder(_RowSource, EncoderSource):
                 self.emit(f"{values} = {values}.rows({self.out})")
 
     def elements(self, values: str, count: str, element: Field, path: str) -> None:
-        """Rows that have only integers, all of which are written, need not be taken apart."""
+        """Write the elements of an array. Rows that have only integers, all of which are written, are packed whole."""
         cls = element.struct
         if cls and [field for field in present(cls, self.version) if field.kind.startswith("int")] == [*cls.FIELDS]:
             pack = self.constant("pack", struct.Struct(f">{_letters(cls.FIELDS)}{'x' * self.flexible}").pack)
@@ -203,7 +209,11 @@ class _RowEncoder(_RowSource, EncoderSource):
             super().elements(values, count, element, path)
 
     def struct(self, var: str, cls: type[Schema], path: str) -> None:
-        """An inner struct is written twice: in full, and for rows without rare fields, which take fewer calls."""
+        """Write the fields of a row.
+
+        The code for an inner struct is emitted twice: in full, and for rows without rare fields, which take fewer
+        calls.
+        """
         self.emit(f"[{', '.join(self.place(var, field) for field in cls.FIELDS)}] = {var}")
         fields = [*filter(_is_rare, present(cls, self.version)), *tagged(cls, self.version, self.flexible)]
         if not fields or cls is self.message:

@@ -51,7 +51,7 @@ class Authenticator(Protocol):
         ...
 
     def uses(self, credential: Credential) -> bool:
-        """Whether the session rests on it, or a login that is under way."""
+        """Whether the session, or a login that is under way, rests on this credential."""
         ...
 
 

@@ -130,13 +130,19 @@ class Flow(Generic[R]):
         return self._early.pop(self.owed[0], None) if self._early else None
 
     def close(self) -> list[Answer[R]]:
-        """Nothing is owed any more. Returns the kept responses; the other requests still wait, and occupy memory."""
+        """Stop reading and owing responses, and return the kept ones.
+
+        The other requests still wait, and occupy memory.
+        """
         early, self._early = self._early, {}
         self.owed.clear()
         self.pause(CLOSING)
         return list(early.values())
 
     def release(self, request: R) -> None:
-        """The request's response has gone, or is dropped. Lock-free: any thread may call this, since only one pops."""
+        """Call the request's `release` from `read_on`, because its response has been sent or dropped.
+
+        Lock-free: any thread may call this, since only one pops.
+        """
         if (release := self._releases.pop(request, None)) is not None:
             release()

@@ -18,8 +18,11 @@ Route = tuple[IPv4Network | IPv6Network, Address]
 
 
 def is_other_host(host: str, root: Path = Path("/")) -> bool:
-    """The clients of a container's published ports, or of a virtual machine's, seem to come from a gateway. Docker
-    Desktop shows them with an address beyond the gateway, so in a container only the hosts of its own links count."""
+    """Whether an address is certainly that of another host.
+
+    The clients of a container's published ports, or of a virtual machine's, seem to come from a gateway. Docker Desktop
+    shows them with an address beyond the gateway, so in a container only the hosts of its own links count.
+    """
     try:
         address = ip_address(host.partition("%")[0])
     except ValueError:
@@ -35,7 +38,7 @@ def is_other_host(host: str, root: Path = Path("/")) -> bool:
 
 
 def _is_own(address: Address) -> bool:
-    """Only an address of this host can be bound. Nothing is sent."""
+    """Whether an address is this host's, which it is if it can be bound. Nothing is sent."""
     with contextlib.suppress(OSError):
         with socket.socket(socket.AF_INET if address.version == 4 else socket.AF_INET6, socket.SOCK_DGRAM) as probe:
             probe.bind((str(address), 0))

@@ -163,7 +163,7 @@ class Outbox:
         return self._cold
 
     def warmed(self) -> None:
-        """The range that was COLD has been read into the page cache."""
+        """Note that the range that was COLD has been read into the page cache."""
         if self._cold is not None:
             _, position, size = self._cold
             self._warm_until = position + size

@@ -213,7 +213,7 @@ class TlsTransport:
         return end
 
     def sendmsg(self, parts: Sequence[bytes | bytearray | memoryview], more: bool) -> int:
-        """As many of the parts as are encrypted at once; they are joined for it."""
+        """Join as many of the parts as are encrypted at once, and send them. Returns the number of bytes taken."""
         joined: list[bytes | bytearray | memoryview] = []
         size = 0
         for part in parts:
@@ -224,7 +224,10 @@ class TlsTransport:
         return self._send(b"".join(joined))
 
     def sendfile(self, fd: int, position: int, count: int) -> int:
-        """The file's bytes have to be read to be encrypted; the caller has seen to it that they are cached."""
+        """Read, encrypt and send bytes of a file, and return how many.
+
+        The caller has made sure that they are cached.
+        """
         sent = 0
         while sent < count:
             data = fs.pread(fd, min(count - sent, _OFFER), position + sent)
@@ -242,13 +245,13 @@ class TlsTransport:
         return sent
 
     def _take_out(self) -> None:
-        """What OpenSSL has written, behind what is still unsent."""
+        """Append what OpenSSL has written to the bytes that are still unsent."""
         if self._outgoing.pending:
             data = self._outgoing.read()
             self._unsent = b"".join((self._unsent, data)) if self._unsent else data
 
     def _flush(self) -> None:
-        """Raises BlockingIOError while the socket does not take everything."""
+        """Send the unsent encrypted bytes. Raises BlockingIOError while the socket does not take everything."""
         unsent = self._unsent
         while unsent:
             sent = self._socket.send(unsent)

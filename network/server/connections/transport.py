@@ -45,7 +45,7 @@ class Transport(Protocol):
         ...
 
     def pending(self) -> bool:
-        """Whether the transport holds such bytes now."""
+        """Whether the transport holds received bytes that the socket no longer announces."""
         ...
 
     def sendmsg(self, parts: Sequence[bytes | bytearray | memoryview], more: bool) -> int:

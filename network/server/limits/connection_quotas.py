@@ -103,7 +103,10 @@ class ConnectionQuotas:
         max_connection_creation_rate: float = UNLIMITED,
         window: QuotaWindow | None = None,
     ) -> None:
-        """`listeners` maps each listener to its own (`max.connections`, `max.connection.creation.rate`)."""
+        """Create the quotas.
+
+        `listeners` maps each listener to its own (`max.connections`, `max.connection.creation.rate`).
+        """
         self._clock = clock
         self._window = window or QuotaWindow()
         self._condition = threading.Condition()
@@ -161,7 +164,7 @@ class ConnectionQuotas:
             self._condition.notify_all()
 
     def add_listener(self, listener: str, max_connections: int, creation_rate: float) -> None:
-        """One more listener; one that was there before is known again, with what is left of its connections."""
+        """Set the limits of a new listener. One that existed before keeps the count of its remaining connections."""
         with self._condition:
             self._listener_max[listener] = max_connections
             self._listener_rates[listener] = ConnectionRate(creation_rate, self._window)
@@ -205,7 +208,7 @@ class ConnectionQuotas:
             return waited
 
     def release(self, listener: str, address: str) -> None:
-        """A counted connection is gone."""
+        """Stop counting a connection that has closed, and wake those who wait for a slot."""
         with self._condition:
             self._total -= 1
             self._by_listener[listener] -= 1
@@ -234,7 +237,7 @@ class ConnectionQuotas:
             return True
 
     def unclaim_excess(self) -> None:
-        """The claimed connection is closed (and was released before this call)."""
+        """End a claim of `claim_excess`, after the connection has been closed and released."""
         with self._condition:
             self._closing -= 1
 

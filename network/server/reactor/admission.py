@@ -100,7 +100,7 @@ class Admission:
         self._table.close_in_order(connection, reason, level)
 
     def _give_back(self, connection: ServerConnection) -> None:
-        """The frame that the connection has begun does not become a request."""
+        """Return to the memory pool the share of a frame that does not become a request."""
         pooled, connection.pooled = connection.pooled, 0
         if pooled and self._memory_pool is not None:
             self._memory_pool.release(pooled)

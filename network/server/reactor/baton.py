@@ -23,7 +23,10 @@ class Replaced(SystemExit):
 
 
 class Baton:
-    """Of a thread that comes back and one that seizes, only one can pop the entry of `away`."""
+    """The right to run a processor's event loop, which another thread can seize while its holder is away.
+
+    Of a thread that comes back and one that seizes, only one can pop the entry of `away`.
+    """
 
     __slots__ = ("_checks", "_seen", "absences", "awake", "away", "holder", "steps")
 
@@ -40,7 +43,7 @@ class Baton:
         self._seen = self._checks = 0
 
     def run(self, work: Callable[[A], T], argument: A) -> T:
-        """Be away for `work`. Raises `Replaced`."""
+        """Call `work(argument)`, and let the baton be seized meanwhile. Raises `Replaced` if it was."""
         me, away = threading.get_ident(), self.away
         self.absences += 1
         away[me] = True
@@ -57,7 +60,7 @@ class Baton:
         return self._checks
 
     def seize(self) -> tuple[int, object] | None:
-        """The holder and what it has taken along; None if it has come back."""
+        """Take the baton from a holder that is away. Returns the holder and what it took along; None if it is back."""
         holder, self.holder = self.holder, 0  # first, or it might take itself for back
         taken = self.away.pop(holder, None)
         if taken is None:

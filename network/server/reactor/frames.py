@@ -49,7 +49,10 @@ def cut_frames(data: memoryview, small: int) -> tuple[list[Frame], bytes]:
 
 
 def request_in(frame: bytes | memoryview, connection: ServerConnection, responder: Responder, now_ns: int) -> Request:
-    """Raises ProtocolError. A connection's headers differ in little but the correlation id, so the last one is kept."""
+    """Decode the header of a frame, and return the frame as a request.
+
+    Raises ProtocolError. A connection's headers differ in little but the correlation id, so the last one is kept.
+    """
     known = connection.last_header
     if known is None or frame[:4] != known.start or frame[8 : known.body_offset] != known.tail:
         known = _decode_header(frame)

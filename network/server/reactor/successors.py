@@ -20,9 +20,10 @@ if TYPE_CHECKING:
 
 
 class Successors:
-    """Its methods are for the handler of a group. No request above `max_bytes` is a successor.
+    """Gives the handler of a group the next requests of the same connections.
 
-    `cut_more` refills a connection's frames once the last one has been taken.
+    No request above `max_bytes` is a successor. `cut_more` refills a connection's frames once the last one has been
+    taken.
     """
 
     def __init__(self, baton: Baton, max_bytes: int, cut_more: Callable[[ServerConnection], None]) -> None:

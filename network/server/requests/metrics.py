@@ -41,7 +41,7 @@ _CONVERSION_HISTOGRAMS = ("MessageConversionsTimeMs", "TemporaryMemoryBytes")
 
 
 def no_request_log() -> None:
-    """Nobody wants to know of finished requests."""
+    """Return no request log, so that finished requests are not logged."""
 
 
 class RequestMetrics:
@@ -66,7 +66,7 @@ class RequestMetrics:
         self.request_bytes = 0
 
     def record(self, requests: list[Request], done_ns: int) -> None:
-        """Their responses are out, or dropped."""
+        """Count requests whose responses were sent or dropped, and pass them to the request log if it is on."""
         first = None
         for request in requests:
             if self._log is not None:
@@ -123,7 +123,10 @@ class RequestMetrics:
                     memory.update(0, unconverted)
 
     def _feed(self, alike: dict[tuple[Any, ...], list[tuple[int, ...]]]) -> None:
-        """Requests that have waited differ in one or two of their times, so each histogram gets its own sums."""
+        """Add sets of similar requests to the registry's histograms and meters.
+
+        Requests that have waited differ in one or two of their times, so each histogram gets its own sums.
+        """
         errors: Counter[tuple[int, int]] = Counter()
         for (names, version, key, codes), rows in alike.items():
             weights, *times = zip(*rows, strict=True)
