@@ -16,7 +16,7 @@ class InterBrokerVersion(Protocol):
 
 @dataclass(slots=True)
 class ControllerConfig:
-    """Names are those of the configuration keys. The dynamic ones may be changed while the controller runs."""
+    """The controller's settings, named after their keys. The dynamic ones may change while it runs."""
 
     broker_id: int
     version: InterBrokerVersion
@@ -47,7 +47,7 @@ class ControllerConfig:
 
     @property
     def takes_reports(self) -> bool:
-        """Leaders change no ISR on their own, and control messages have tagged fields."""
+        """Whether the IBP allows replica reports: leaders use AlterPartition, and control messages have tags."""
         return self.uses_alter_partition
 
     @property

@@ -61,12 +61,12 @@ class ControllerContext:
 
     @property
     def live_ids(self) -> set[int]:
-        """Registered and not shutting down."""
+        """The ids of the brokers that are registered and not shutting down."""
         return self.brokers.keys() - self.shutting_down
 
     @property
     def registered_ids(self) -> list[int]:
-        """Live or shutting down, ascending."""
+        """The ids of the brokers that are live or shutting down, in ascending order."""
         return sorted(self.brokers)
 
     def is_live(self, broker: int) -> bool:
@@ -77,7 +77,7 @@ class ControllerContext:
         return partition in self.without_leader or (state is not None and state.leader in self.shutting_down)
 
     def is_replica_online(self, broker: int, partition: TopicPartition, *, or_shutting_down: bool = False) -> bool:
-        """The broker is live and the replica's log directory works."""
+        """Whether the broker is live and the replica's log directory works."""
         if broker not in self.brokers or (broker in self.shutting_down and not or_shutting_down):
             return False
         offline = self.offline_dirs.get(broker)
@@ -90,7 +90,7 @@ class ControllerContext:
     # -- topics and assignments ----------------------------------------------------------------------------------------
 
     def add_topic_id(self, topic: str, topic_id: bytes) -> None:
-        """Raises `ValueError` if the topic is known under another id."""
+        """Record a topic's id. Raises `ValueError` if the topic is known under another id."""
         known = self.topic_ids.get(topic)
         if known is not None and known != topic_id:
             raise ValueError(

@@ -92,9 +92,10 @@ class Controller(ControllerRequests):
         workers: Workers | None = None,
         is_candidate: Callable[[], bool] = lambda: True,
     ) -> None:
-        """`on_new_broker_epoch` gets the epoch when the broker is registered again after a session expired.
+        """Build the controller, which does nothing until `startup`.
 
-        The broker runs for election only while `is_candidate` says so.
+        `on_new_broker_epoch` gets the epoch when the broker is registered again after a session expired. The broker
+        runs for election only while `is_candidate` says so.
         """
         self._is_candidate = is_candidate
         self.broker_info = broker_info
@@ -174,7 +175,7 @@ class Controller(ControllerRequests):
 
     @property
     def events(self) -> ControllerEventManager:
-        """Its queue; for those who look on."""
+        """The event manager, for observers of its queue."""
         return self._events
 
     @property
@@ -314,7 +315,7 @@ class Controller(ControllerRequests):
 
     @property
     def _child_handlers(self) -> list[ChildHandler]:
-        """For the znodes whose children the active controller watches."""
+        """Return the handlers of the znodes whose children the active controller watches."""
         state = ControllerState
         table = (
             (paths.BROKER_IDS, "BrokerChange", state.BROKER_CHANGE, self._brokers.brokers_changed),
@@ -327,7 +328,7 @@ class Controller(ControllerRequests):
 
     @property
     def _request_handlers(self) -> list[DataHandler]:
-        """For the znodes whose creation asks the active controller for work."""
+        """Return the handlers of the znodes whose creation asks the active controller for work."""
         state = ControllerState
         elect = self._putter("ReplicaLeaderElection(znode)", state.MANUAL_LEADER_BALANCE, self._elections.from_znode)
         move = self._putter(
@@ -401,13 +402,18 @@ class Controller(ControllerRequests):
     # -- sessions ------------------------------------------------------------------------------------------------------
 
     def update_broker_info(self, broker_info: BrokerInfo) -> None:
-        """This broker is reached by other addresses from now on. Raises ZkError; a session that is made later registers
-        the new ones."""
+        """Rewrite this broker's registration with new addresses.
+
+        It raises `ZkError`, but a later session registers the new addresses all the same.
+        """
         self.broker_info = broker_info
         self._zk.update_broker(broker_info, self._config.registration_json_version, self._clock.wall_ms())
 
     def _before_new_session(self) -> None:
-        """On the session's thread: no event may go on deciding when the new session begins."""
+        """Replace all queued events with the expiry, and wait until the event thread has reached it.
+
+        It runs on the session's thread. No earlier event may still be deciding when the new session begins.
+        """
         expire = Event("Expire", ControllerState.CONTROLLER_CHANGE, self._expire)
         self._events.clear_and_put(expire)
         self._events.await_start(expire)

@@ -31,14 +31,14 @@ class FeatureUpdate:
 
     @classmethod
     def of(cls, update: FeatureUpdateKey, version: int) -> FeatureUpdate:
-        """From a request; version 0 has a flag in the place of the upgrade type."""
+        """Convert an entry of an UpdateFeatures request. Version 0 has a flag in place of the upgrade type."""
         if version >= 1:
             return cls(update.feature, update.max_version_level, update.upgrade_type)
         return cls(update.feature, update.max_version_level, SAFE_DOWNGRADE if update.allow_downgrade else UPGRADE)
 
 
 class Features:
-    """Runs on the event thread."""
+    """Sets up and updates the finalized features in `/feature`. It runs on the event thread."""
 
     def __init__(self, core: ControllerCore, await_version: AwaitFeatureVersion | None = None) -> None:
         self._core = core

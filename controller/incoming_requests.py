@@ -86,7 +86,7 @@ class ControllerRequests:
     def alter_partition(
         self, request: AlterPartitionRequest, version: int, callback: Callable[[AlterPartitionResponse], None]
     ) -> None:
-        """A leader wants to change the ISRs of some of its partitions."""
+        """Enqueue a leader's request to change the ISRs of some of its partitions."""
 
         def run() -> None:
             try:
@@ -282,7 +282,10 @@ class ControllerRequests:
         )
 
     def enable_default_unclean_leader_election(self) -> None:
-        """The cluster default of `unclean.leader.election.enable` was turned on (the config holds it already)."""
+        """Retry the elections of all leaderless partitions.
+
+        Call it once the config has the cluster default of `unclean.leader.election.enable` turned on.
+        """
         enqueue_in_term(
             self._core,
             "UncleanLeaderElectionEnable",
@@ -291,7 +294,7 @@ class ControllerRequests:
         )
 
     def enable_topic_unclean_leader_election(self, topic: str) -> None:
-        """A topic's own `unclean.leader.election.enable` was turned on."""
+        """Retry a topic's elections, because its own `unclean.leader.election.enable` was turned on."""
         enqueue_in_term(
             self._core,
             f"TopicUncleanLeaderElectionEnable({topic})",
@@ -317,7 +320,10 @@ class ControllerRequests:
         )
 
     def _serve(self, reply: Reply[Any], plan: Plan | None) -> None:
-        """The reply comes in a later event if the plan replaces leaders that have to drain first."""
+        """Run a request's plan, if it has one, and send its reply.
+
+        The reply comes in a later event if the plan replaces leaders that have to drain first.
+        """
         if isinstance(plan, Series):
             reply.send_unless(partial(plan.start, reply))
         else:

@@ -28,7 +28,9 @@ _GROWTH: Final = Growth(after_quick=2, after_slow=8)
 def take_offline(
     core: ControllerCore, gone: Sequence[PartitionReplica], survey: Survey, untold: Sequence[PartitionReplica] = ()
 ) -> bool:
-    """Returns whether any partition was announced. `untold` are the online replicas, if the controller is new.
+    """Take the `gone` replicas offline and elect missing leaders. Returns whether any partition was announced.
+
+    `untold` are the online replicas, if the controller is new.
 
     The first LeaderAndIsr request of a registration must name all the broker's partitions. A new controller therefore
     keeps the requests for a broker that may not have had one until the last write.
@@ -72,13 +74,16 @@ def _stop_followers(core: ControllerCore, partitions: Iterable[TopicPartition]) 
 
 
 def _has_roles(context: ControllerContext, survey: Survey, broker: int) -> bool:
-    """Whether it needs none, or has said that a controller has told it all its partitions since it registered."""
+    """Whether a broker has no partitions, or has said that it was told all of them since it registered."""
     said = survey.responses.get(broker)
     return not context.by_broker.get(broker) or (said is not None and said.roles_epoch == context.brokers[broker].epoch)
 
 
 def _without_running_leader(core: ControllerCore) -> list[TopicPartition]:
-    """A stopping leader counts as offline, but its stop replaces it for as long as it runs."""
+    """Return the partitions whose leader is offline, except those whose leader is still shutting down.
+
+    A stopping leader counts as offline, but its stop replaces it for as long as it runs.
+    """
     context = core.context
     return [
         each

@@ -72,7 +72,7 @@ class Outbox:
         described: Mapping[TopicPartition, UpdateMetadataPartitionState],
         stop_replica: Mapping[int, Mapping[TopicPartition, StopState]],
     ) -> None:
-        """Takes a batch. What it has for a broker that is not registered is dropped."""
+        """Add a batch, and send it unless batches are being gathered. Unregistered brokers are left out."""
         for broker in self._context.brokers.keys() & {*leader_and_isr, *described_to, *stop_replica}:
             unsent = self._unsent.setdefault(broker, _Unsent())
             unsent.leader_and_isr.update(leader_and_isr.get(broker, {}))
@@ -85,7 +85,7 @@ class Outbox:
 
     @contextmanager
     def gathering(self) -> Iterator[None]:
-        """What `send` has left is sent at the end, or dropped on an error."""
+        """Gather the batches of a `with` block. What `send` has left is sent at the end, or dropped on an error."""
         self._is_gathering = True
         try:
             yield
@@ -94,7 +94,7 @@ class Outbox:
             self._is_gathering, self._unsent = False, {}
 
     def send(self, is_ready: Callable[[int], bool] = lambda broker: True) -> None:
-        """The requests of the other brokers go on gathering."""
+        """Send what has been collected for the brokers that `is_ready` accepts, and keep the rest."""
         due = {broker: self._unsent.pop(broker) for broker in sorted(self._unsent) if is_ready(broker)}
         for broker, each in due.items():
             if each.leader_and_isr:
@@ -112,9 +112,9 @@ class Outbox:
         answered: Callable[[int, UpdateMetadataResponse], None],
         tags: dict[int, bytes] | None = None,
     ) -> None:
-        """Send them just the list of brokers, at once. `answered` is called on a channel's thread.
+        """Send these brokers an UpdateMetadata request without partitions, at once.
 
-        Only the brokers that report get the `tags`.
+        `answered` is called on a channel's thread. Only the brokers that report get the `tags`.
         """
 
         def on_response(broker: int, response: UpdateMetadataResponse) -> None:
@@ -150,7 +150,7 @@ class Outbox:
 
 @dataclass(frozen=True, slots=True)
 class ResponseHandlers:
-    """Called on channel threads; each must only enqueue."""
+    """The callbacks for the brokers' responses. They run on channel threads, and must only enqueue."""
 
     leader_and_isr: Callable[[int, LeaderAndIsrResponse], None]
     update_metadata: Callable[[int, UpdateMetadataResponse], None]
@@ -159,7 +159,10 @@ class ResponseHandlers:
 
 
 class RequestBatch:
-    """One batch after the other. Use as `with batch: ...add...`: it is sent at the end, or dropped on an error."""
+    """Collects the controller's requests to brokers, one batch at a time.
+
+    Use it as `with batch: ...add...`. The batch is sent at the end of the block, or dropped on an error.
+    """
 
     def __init__(
         self,
@@ -229,11 +232,17 @@ class RequestBatch:
         self.add_update_metadata(self._context.registered_ids, [partition])
 
     def _leader_of(self, partition: TopicPartition, state: PartitionState) -> int:
-        """A leader from a backup must not serve: the comparison that follows could discard what it has accepted."""
+        """Return the leader to announce, which is none while the state is one from a backup.
+
+        A leader from a backup must not serve: the comparison that follows could discard what it has accepted.
+        """
         return NO_LEADER if partition in self._context.unvoided else state.leader
 
     def mark_chosen(self, partition: TopicPartition, state: PartitionState) -> None:
-        """After `add_leader_and_isr`: the leader was elected by the reports, so it leads even if it is in doubt."""
+        """Tell the leader that it was elected by the reports, so that it leads even if it is in doubt.
+
+        Call it after `add_leader_and_isr`.
+        """
         guidance = self._guidance_of(state, self._context.assignment(partition), is_guarded=True, is_chosen=True)
         self._leader_and_isr[state.leader][partition].unknown_tags = guidance
 
@@ -322,7 +331,7 @@ class RequestBatch:
 def _guidance(
     eligibility: Eligibility, is_guarded: bool, is_chosen: bool, machines: Machines | None, settled_machines: int
 ) -> dict[int, bytes] | None:
-    """Shared between messages, like the lists below."""
+    """Return the tagged fields of a partition's `Guidance`, or None if it is empty. Messages share the result."""
     guidance = Guidance(
         is_guarded=is_guarded,
         is_chosen=is_chosen,
@@ -340,5 +349,8 @@ def _guidance(
 
 @lru_cache(maxsize=4096)
 def _broker_ids(ids: tuple[int, ...]) -> list[int]:
-    """As a message has them, and not to be changed: seven lists for each partition would be most of a large request."""
+    """Return the ids as a list that messages share, and that must not be changed.
+
+    Seven separate lists for each partition would be most of a large request.
+    """
     return list(ids)

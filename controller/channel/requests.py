@@ -85,7 +85,7 @@ def update_metadata(
     brokers: Sequence[int],
     states: Sequence[UpdateMetadataPartitionState],
 ) -> Iterable[tuple[int, UpdateMetadataRequest]]:
-    """The same content for each of `brokers`, with its own broker epoch."""
+    """Yield each broker with its UpdateMetadata request. The requests differ only in the broker epoch."""
     live = [_broker(version, context.brokers[broker]) for broker in context.registered_ids]
     groups: dict[str, list[UpdateMetadataPartitionState]] = {}
     if version >= 5:
@@ -137,7 +137,10 @@ def stop_replica(
     broker: int,
     partitions: Mapping[TopicPartition, StopState],
 ) -> list[StopReplicaRequest]:
-    """One request, or before version 3 (one delete flag a request) one for each value of the flag."""
+    """Build the StopReplica requests for a broker.
+
+    There is only one, except before version 3, where each value of the delete flag needs its own.
+    """
 
     def request() -> StopReplicaRequest:
         return StopReplicaRequest(

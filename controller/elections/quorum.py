@@ -25,7 +25,10 @@ class Machines(NamedTuple):
 
 
 def machines_of(replicas: Collection[int], adding: Collection[int], machine_of: Mapping[int, int]) -> Machines | None:
-    """Returns None if no two replicas are siblings. A broker that `machine_of` lacks is a machine of its own."""
+    """Return the machines of an assignment, or None if no two replicas share one.
+
+    A broker that `machine_of` lacks is a machine of its own.
+    """
     if not machine_of:
         return None
     placed = {each: machine_of.get(each, each) for each in replicas}
@@ -43,7 +46,7 @@ def settled_machines(replicas: Iterable[int], adding: Collection[int], machine_o
 
 
 def default_min_isr(machines: int) -> int:
-    """Without `min.insync.replicas`, a write needs two replicas if a third machine can restart meanwhile."""
+    """Return the default of `min.insync.replicas`: 2 if a third machine can restart meanwhile, and otherwise 1."""
     return 2 if machines >= DEFAULT_REPLICAS else 1
 
 

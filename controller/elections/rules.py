@@ -47,7 +47,7 @@ def elect_offline(
 
 
 def elect_by_reports(ballot: Ballot, *, unclean_allowed: bool, is_forced: bool, record_recovery: bool) -> Election:
-    """For a partition without a leader, whose replicas report on their logs: see `eligibility.py`.
+    """Elect a leader for a partition that has none, by its replicas' reports on their logs (see `eligibility.py`).
 
     An unclean election takes the best of the online replicas. Only a forced one does not wait for their reports.
     """
@@ -120,5 +120,8 @@ def _elected_uncleanly(state: PartitionState, leader: int, record_recovery: bool
 
 
 def _with_new_history(state: PartitionState) -> PartitionState:
-    """Followers give up the committed records of earlier epochs that this leader lacks."""
+    """Mark the state's leader epoch as unclean.
+
+    Followers then give up the committed records of earlier epochs that this leader lacks.
+    """
     return replace(state, eligibility=replace(state.eligibility, unclean_epoch=state.leader_epoch))

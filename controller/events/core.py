@@ -20,7 +20,10 @@ from odradek.timer.chance import Chance
 
 @dataclass(slots=True)
 class ControllerCore:
-    """Only the event thread uses these, except `enqueue`, which anyone may call."""
+    """The objects that all parts of the controller share.
+
+    Only the event thread uses these, except `enqueue`, which anyone may call.
+    """
 
     config: ControllerConfig
     context: ControllerContext

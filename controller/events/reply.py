@@ -15,7 +15,10 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Reply(Generic[T]):
-    """Exactly one of `answer` and `refuse` is called. A request in a znode needs neither."""
+    """The work of a request, with the callbacks that end it.
+
+    Exactly one of `answer` and `refuse` is called. A request in a znode needs neither.
+    """
 
     work: Callable[[], T]
     answer: Callable[[T], object] = lambda result: None
@@ -38,10 +41,10 @@ class Reply(Generic[T]):
         self.answer(result)
 
     def send_unless(self, is_postponed: Callable[[], object]) -> None:
-        """`is_postponed` may take the reply over. Its errors are those of the request."""
+        """Send the reply now, unless `is_postponed` takes it over. Its errors count as those of the request."""
         first: Reply[Any] = self
         replace(first, work=is_postponed, answer=lambda is_taken: None if is_taken else self.send()).send()
 
     def abandon(self) -> None:
-        """The controller has lost its term."""
+        """Refuse the request with `when_moved`, because the controller has lost its term."""
         self.refuse(self.when_moved)

@@ -25,7 +25,10 @@ _GROWTH: Final = {False: Growth(after_quick=0, after_slow=8), True: Growth(after
 
 
 class Series(Plan):
-    """The methods of `Plan` concern the current `portion`."""
+    """A plan that works through its partitions in portions.
+
+    The methods of `Plan` concern the current `portion`.
+    """
 
     def __init__(self, core: ControllerCore) -> None:
         self._core = core
@@ -44,10 +47,13 @@ class Series(Plan):
         return self._core.context.live_ids
 
     def end_portion(self) -> None:
-        """Its drains are over."""
+        """Finish the current portion, whose drains are over."""
 
     def start(self, reply: Reply[Any]) -> bool:
-        """Returns whether the plan goes on in later events. Only then is `reply` sent at its end, or abandoned."""
+        """Start the plan, and return whether it goes on in later events.
+
+        Only then is `reply` sent at its end, or abandoned.
+        """
         steps: Iterator[bool]
         resume = Reply(lambda: next(steps, False), self._after_step, self._refuse, reply.when_moved)
         self._replies, steps = [reply], self._steps(resume)
@@ -57,7 +63,10 @@ class Series(Plan):
         self._replies.append(reply)
 
     def _steps(self, resume: Reply[bool]) -> Iterator[bool]:
-        """It yields True whenever it waits for brokers, and goes on in the event that sends `resume`."""
+        """Drain one portion after another.
+
+        It yields True whenever it waits for brokers, and goes on in the event that sends `resume`.
+        """
         core, context, drains = self._core, self._core.context, self._core.drains
         wanted, activity = self.wanted(), Survey(core)
         if are_many(wanted):

@@ -18,7 +18,10 @@ _ACTIVITY_MS: Final = 200
 
 
 class Survey:
-    """It asks once. Until then it is one that nobody has answered. `then` is called once, on any thread."""
+    """One question to the brokers, with the responses that have arrived so far.
+
+    It asks only once, and has no responses until then. The `then` of a wait is called once, on any thread.
+    """
 
     def __init__(self, core: ControllerCore) -> None:
         self._core = core
@@ -34,7 +37,10 @@ class Survey:
     def await_activity(
         self, brokers: Collection[int], partitions: Iterable[TopicPartition], then: Callable[[], None]
     ) -> None:
-        """It is enough that any one replica of each partition has responded."""
+        """Ask `brokers` for their activity, and call `then` once a replica of each partition has responded.
+
+        The wait ends after `_ACTIVITY_MS` at the latest.
+        """
         context = self._core.context
         telling = context.ballots.reporting.intersection(brokers)
         witnesses = map(telling.intersection, set(map(context.replicas, partitions)))

@@ -10,7 +10,7 @@ from odradek.controller.zk.session import DataHandler
 
 
 def enqueue_in_term(core: ControllerCore, name: str, state: ControllerState, process: Callable[[], object]) -> None:
-    """The event does nothing unless this broker is the controller when its turn comes. For any thread."""
+    """Enqueue an event that runs only if this broker is the controller when its turn comes. Any thread may call it."""
 
     def run() -> None:
         if core.context.epoch > 0:

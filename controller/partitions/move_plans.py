@@ -18,7 +18,7 @@ from odradek.network.protocol.errors import ErrorCode
 def refusal_of(
     context: ControllerContext, current: ReplicaAssignment, target: Sequence[int], may_change_factor: bool
 ) -> tuple[ErrorCode, str] | None:
-    """None if the target is valid."""
+    """Return the error code and message with which a reassignment to `target` is refused, or None if it is valid."""
     invalid = ErrorCode.INVALID_REPLICA_ASSIGNMENT
     if not target:
         return invalid, "Empty replica list specified in partition reassignment."
@@ -71,7 +71,10 @@ class ReadyMoves(Plan):
 
 
 class DroppedLeaders(Plan):
-    """It precedes a request that cancels or replaces running moves, and so drops new replicas that lead by now."""
+    """The plan that replaces leaders which a cancelled or replaced move is about to drop.
+
+    It precedes the request, and concerns new replicas that lead by now.
+    """
 
     state = ControllerState.ALTER_PARTITION_REASSIGNMENT
 

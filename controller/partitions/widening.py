@@ -38,7 +38,7 @@ _Sizes = Mapping[TopicPartition, Mapping[int, int]]
 
 
 class Widening:
-    """Runs on the event thread."""
+    """Adds replicas to young topics as further brokers start. It runs on the event thread."""
 
     def __init__(self, core: ControllerCore, reassignment: Reassignment) -> None:
         self._core = core

@@ -19,7 +19,7 @@ def derive_partition_states(context: ControllerContext) -> None:
 
 
 def derive_replica_states(context: ControllerContext) -> tuple[list[PartitionReplica], list[PartitionReplica]]:
-    """Returns the online replicas, and the others."""
+    """Set each replica's state in the context by whether it is online. Returns the online ones, and the others."""
     online: list[PartitionReplica] = []
     offline: list[PartitionReplica] = []
     for partition in context.all_partitions():

@@ -38,7 +38,10 @@ class AdminZkClient:
         validate_topic_config: Callable[[Mapping[str, str]], None] = _accept,
         may_share_machines: bool = False,
     ) -> None:
-        """`use_topic_ids` from `inter.broker.protocol.version` 2.8-IV0. The validator raises `ApiError`."""
+        """Wrap a ZooKeeper client.
+
+        `use_topic_ids` applies from `inter.broker.protocol.version` 2.8-IV0. The validator raises `ApiError`.
+        """
         self._client = client
         self._chance = chance
         self._may_share_machines = may_share_machines
@@ -56,12 +59,12 @@ class AdminZkClient:
         return self._client.topic_marked_for_deletion(topic) or not self._client.topic_exists(topic)
 
     def assignments(self, topic: str) -> list[ReplicaAssignment]:
-        """Of its partitions; empty for a topic that is gone."""
+        """Return the assignments of a topic's partitions, or none if the topic is gone."""
         znode = self._client.topic(topic)
         return [] if znode is None else list(znode.assignment.values())
 
     def machine_by_broker(self) -> dict[int, int]:
-        """Of the brokers that a supervisor runs."""
+        """Return the machine of each broker that a supervisor runs."""
         return machine_by_broker(read_machines(self._client))
 
     def place(
@@ -249,7 +252,7 @@ class AdminZkClient:
             raise
 
     def edit_configs(self) -> ConfigEdit:
-        """For a change that depends on the stored overrides."""
+        """Begin a change of configs that depends on the stored overrides."""
         return ConfigEdit(self._client, self.change_configs)
 
 

@@ -73,7 +73,7 @@ class SetData:
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """Only valid in a `Multi`: fail unless the znode has this version."""
+    """Fail unless the znode has this version. It is only valid in a `Multi`."""
 
     path: str
     version: int
@@ -106,7 +106,7 @@ WriteOp = Create | Delete | SetData | Check
 
 @dataclass(frozen=True, slots=True)
 class Multi:
-    """All operations or none."""
+    """A transaction, which applies all of its operations or none."""
 
     ops: tuple[WriteOp, ...]
 
@@ -123,7 +123,7 @@ class GetMany:
 
 @dataclass(frozen=True, slots=True)
 class Sync:
-    """Answered once the session's server has every write that the ensemble had committed; reads alone can lag."""
+    """Wait until the session's server has every write that the ensemble had committed; reads alone can lag."""
 
     path: str = "/"
 

@@ -18,7 +18,10 @@ CLOSE_TIMEOUT_MS = 10_000
 
 
 class Reruns:
-    """`request()` never blocks, so a watch may call it. A run that raises is run again after a backoff."""
+    """Runs one job again on each request, on a worker thread.
+
+    `request()` never blocks, so a watch may call it. A run that raises is run again after a backoff.
+    """
 
     def __init__(self, name: str, run: Callable[[], None], clock: Clock, workers: Workers | None = None) -> None:
         self._run = run
@@ -49,7 +52,7 @@ class Reruns:
         return 0
 
     def close(self) -> None:
-        """No run begins from now on; waits for one under way, unless that is what calls. Idempotent.
+        """Allow no further run, and wait for one under way unless that is the caller. It is idempotent.
 
         A run may wait for a ZooKeeper that is gone, so this waits no longer than `CLOSE_TIMEOUT_MS`.
         """

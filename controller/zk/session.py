@@ -59,7 +59,7 @@ def _nothing() -> None:
 
 @dataclass(frozen=True, slots=True)
 class DataHandler:
-    """Called on the watch thread when the znode at `path` changes; must only enqueue."""
+    """The callbacks for changes of the znode at `path`. They run on the watch thread, and must only enqueue."""
 
     path: str
     on_created: Callable[[], None] = _nothing
@@ -69,7 +69,7 @@ class DataHandler:
 
 @dataclass(frozen=True, slots=True)
 class ChildHandler:
-    """Called on the watch thread when a child of `path` comes or goes; must only enqueue."""
+    """The callback for when a child of `path` comes or goes. It runs on the watch thread, and must only enqueue."""
 
     path: str
     on_children: Callable[[], None]
@@ -77,7 +77,10 @@ class ChildHandler:
 
 @dataclass(frozen=True, slots=True)
 class SessionHandler:
-    """Called by the session's own thread around a new session after expiry. May block: nothing else is going on."""
+    """The callbacks before and after a new session replaces an expired one.
+
+    They run on the session's own thread, and may block, since nothing else is going on.
+    """
 
     name: str
     before_new_session: Callable[[], None] = _nothing
@@ -106,13 +109,13 @@ class Session(Protocol):
         ...
 
     def register_data_handler(self, handler: DataHandler) -> None:
-        """Local only: the next read of the path leaves the watch."""
+        """Register a handler without contacting ZooKeeper. The next read of its path leaves the watch."""
         ...
 
     def unregister_data_handler(self, path: str) -> None: ...
 
     def register_child_handler(self, handler: ChildHandler) -> None:
-        """Local only: the next listing of the path leaves the watch."""
+        """Register a handler without contacting ZooKeeper. The next listing of its path leaves the watch."""
         ...
 
     def unregister_child_handler(self, path: str) -> None: ...

@@ -30,7 +30,7 @@ NOTE = (
 
 
 def main(arguments: list[str] | None = None) -> int:
-    """Exit code. Errors that a person can cure are one line."""
+    """Parse the arguments, run the server, and return the exit code. An error that a person can cure is one line."""
     parser = argparse.ArgumentParser(prog="odradek zookeeper")
     parser.add_argument("--host", default="127.0.0.1")
     parser.add_argument("--port", type=int, default=2181)
@@ -81,7 +81,7 @@ async def serve(
     stop: asyncio.Event,
     log_bytes: int = LOG_BYTES,
 ) -> None:
-    """Until `stop` is set. Without a data directory nothing is kept. Raises ServiceError."""
+    """Run the server until `stop` is set. Without a data directory nothing is kept. Raises ServiceError."""
     clock, chance = SystemClock(), SystemChance()
     print(NOTE, file=sys.stderr, flush=True)
     with contextlib.ExitStack() as stack:

@@ -169,7 +169,7 @@ class ClientProtocol(asyncio.Protocol):
     # -- what the server does with it
 
     def send(self, frame: bytes) -> None:
-        """Written with the others of this round."""
+        """Queue a frame, which is written with the others of this round."""
         self.outgoing.append(frame)
 
     def write_out(self) -> None:
@@ -185,7 +185,7 @@ class ClientProtocol(asyncio.Protocol):
         self._reading()
 
     def close(self) -> None:
-        """After everything that was sent."""
+        """Write out everything that was sent, and close the connection."""
         if self.transport is not None:
             self.transport.write(b"".join(self.outgoing))
             self.outgoing.clear()

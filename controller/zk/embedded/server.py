@@ -96,7 +96,7 @@ class Server:
     # -- clients
 
     def admit(self, client: ClientProtocol) -> bool:
-        """False at the bound of connections."""
+        """Register a new client, or return False if the limit of connections is reached."""
         if len(self._clients) >= self.settings.max_connections:
             self.warn(f"the limit of {self.settings.max_connections} connections is reached; closing a new connection")
             return False
@@ -114,7 +114,7 @@ class Server:
     # -- what the machine brings about
 
     def carry_out(self, effects: Effects) -> None:
-        """Transactions to the store, messages to their clients behind them."""
+        """Append a step's transactions to the store, and send its messages once those are on disk."""
         if self._store is not None and effects.transactions:
             for transaction in effects.transactions:
                 self._store.append(transaction)
@@ -140,7 +140,7 @@ class Server:
         self._schedule()
 
     def answer_ping(self, client: ClientProtocol, effects: Effects) -> None:
-        """At once, with the zxid that is on disk."""
+        """Answer a ping at once, with the zxid that is on disk."""
         for _ in effects.outgoing:
             self._deliver(client, encode(Answer(PING_XID, self._durable_zxid)))
 
@@ -154,7 +154,7 @@ class Server:
             asyncio.get_running_loop().create_task(self._write(self._store))
 
     async def _write(self, store: Store) -> None:
-        """Rounds as long as there is something to write.
+        """Write rounds of transactions to the store for as long as there are any.
 
         Whatever fails stops the server: no answer may be missing while pings keep sessions alive. Until it has stopped
         it counts as writing, so that nothing is written behind a torn frame, and nothing is told that is not on disk.
@@ -186,7 +186,7 @@ class Server:
             self.flush()
 
     def _encode(self, message: Message) -> bytes:
-        """An event for many is encoded once."""
+        """Encode a message as a frame. An event for many clients is encoded once."""
         last = self._last
         if last is not None and last[0] is message:
             return last[1]

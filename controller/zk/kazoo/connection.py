@@ -108,8 +108,11 @@ class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
         on_change: Callable[[Change, str], None],
         on_connected: Callable[[], None],
     ) -> None:
-        """`on_change` is called on the watch thread, instead of the watchers of requests. `on_connected` is called
-        when a connection is authenticated and has its watches; it must not block."""
+        """Install this connection in `client`.
+
+        `on_change` is called on the watch thread, instead of the watchers of requests. `on_connected` is called when a
+        connection is authenticated and has its watches; it must not block.
+        """
         original = client._connection
         super().__init__(client, original.retry_sleeper, original.logger, original.sasl_options)
         client._connection = self
@@ -126,12 +129,12 @@ class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
         self._watches_zxid = 0
 
     def limit_first_connect(self, timeout_ms: int) -> None:
-        """The caller waits only this long for a session, so the servers share this time if it is the shorter."""
+        """Shorten the time that the servers share for the first connect to `timeout_ms`, for which the caller waits."""
         self._session_timeout_ms = min(self._session_timeout_ms, timeout_ms)
 
     @property
     def timeout_ms(self) -> int:
-        """Once connected, this is the session timeout that the server has granted."""
+        """The session timeout. Once connected, it is the one that the server has granted."""
         return round(self._session_timeout_ms)
 
     def _expand_client_hosts(self) -> list[Address]:
@@ -168,7 +171,7 @@ class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
         return read_timeout_ms, connect_timeout_ms
 
     def _invoke(self, timeout_s: float, request: Any, xid: int | None = None) -> Any:
-        """kazoo sends the requests of a handshake by this method."""
+        """Send a request of the handshake for kazoo. A new session gets more time after each handshake timeout."""
         if not isinstance(request, serialization.Connect) or request.session_id:
             return super()._invoke(timeout_s, request, xid)
         news: ServerNews = self.handler.news
@@ -185,8 +188,10 @@ class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
         return response
 
     def _authenticate_with_sasl(self, host: str, timeout: float) -> None:
-        """kazoo takes a connection that ends during the login for wrong credentials, and abandons the session. If they
-        worked the last time, an election is the likelier cause."""
+        """Log in by SASL, and treat a dropped connection as such if the last login worked.
+
+        kazoo takes it for wrong credentials and abandons the session, but an election is the likelier cause.
+        """
         worked_before, self._login_worked = self._login_worked, False
         try:
             super()._authenticate_with_sasl(host, timeout)
@@ -207,7 +212,7 @@ class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
                 raise ConnectionDropped(f"the server did not restore the watches: {result.exception!r}")
 
     def _read_socket(self, read_timeout: float) -> object:
-        """It reads all that a server sends in a session, also the responses to pings."""
+        """Read what the server has sent, also the response to a ping, and note that it was heard from."""
         result = super()._read_socket(read_timeout)
         self.handler.news.heard()
         return result

@@ -40,7 +40,7 @@ class _Wakeup:
         self._count = 0
 
     def fileno(self) -> int:
-        """Readable while more was sent than received."""
+        """Return a descriptor that is readable while more was sent than received."""
         return self._reader.fileno()
 
     def send(self, data: bytes) -> int:
@@ -97,7 +97,7 @@ class OneSessionThreads(SequentialThreadingHandler):  # type: ignore[misc]
 
     @contextlib.contextmanager
     def waiting_for_network(self) -> Iterator[None]:
-        """Around a wait of the connection thread that ends by a timeout, and so does not mean that it is stuck."""
+        """Mark the connection thread as not stuck during a `with` block, whose wait ends by a timeout."""
         self._waits += 1
         self._is_waiting = True
         try:
@@ -142,7 +142,10 @@ class OneSessionThreads(SequentialThreadingHandler):  # type: ignore[misc]
         return made
 
     def select(self, readers: Any, writers: Any, failing: Any, timeout: float | None = None) -> Any:
-        """What has been decrypted already can be read at once. Raises `KazooTimeoutError` for a silent server."""
+        """Wait for sockets as `select.select` does, counting data that is already decrypted as readable.
+
+        Raises `KazooTimeoutError` for a silent server.
+        """
         decrypted = [each for each in readers if isinstance(each, ssl.SSLSocket) and each.pending()]
         # Unlike the epoll that kazoo would create for each call, poll needs no file descriptor.
         kind = getattr(selectors, "PollSelector", selectors.DefaultSelector)
@@ -170,7 +173,7 @@ class OneSessionThreads(SequentialThreadingHandler):  # type: ignore[misc]
         return left_s if timeout_s is None else min(timeout_s, left_s)
 
     def _secure(self, plain: Any, host: str, context: ssl.SSLContext) -> ssl.SSLSocket:
-        """Within the time-out that the socket has."""
+        """Wrap a socket in TLS, within the timeout that the socket has."""
         try:
             secured = context.wrap_socket(plain, server_hostname=host)
         except OSError as error:

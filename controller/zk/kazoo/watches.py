@@ -20,7 +20,7 @@ _BATCH_BYTES = 32 * 1024
 
 
 class WatchKind(Enum):
-    """In the order of the lists in a SetWatches request."""
+    """What a watch waits for, in the order of the lists in a SetWatches request."""
 
     DATA = "the data of an existing znode"
     EXISTS = "the creation of a missing znode"
@@ -40,7 +40,7 @@ class SetWatches:
         return struct.pack("!q", self.since_zxid) + b"".join(lists)
 
     def deserialize(self, data: bytes, offset: int) -> None:
-        """The response has no body."""
+        """Decode nothing, since the response has no body."""
 
 
 class Watches:
@@ -58,7 +58,7 @@ class Watches:
             self._set.add((path, kind))
 
     def remove(self, path: str, *kinds: WatchKind) -> bool:
-        """Returns whether the path had a watch of one of these kinds."""
+        """Remove a path's watches of these kinds, and return whether it had any."""
         with self._lock:
             before = len(self._set)
             self._set.difference_update((path, kind) for kind in kinds)

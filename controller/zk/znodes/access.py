@@ -50,7 +50,7 @@ class ZnodeAccess:
         self.session = session
 
     def sync(self) -> None:
-        """Later reads see every write that any client had completed before this call."""
+        """Wait until later reads see every write that any client had completed before this call."""
         self._checked(Sync())
 
     def read(self, path: str) -> tuple[bytes | None, Stat] | None:

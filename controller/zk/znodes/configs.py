@@ -61,7 +61,7 @@ class ConfigZnodes(ControllerZnodes):
         return self.versioned_config(entity_path)[0]
 
     def versioned_config(self, entity_path: str) -> tuple[dict[str, str], int]:
-        """The same, with the version for `change_config`."""
+        """Return all overrides of an entity, with the znode version for `change_config`."""
         self.sync()
         found = self.read(paths.config_entity(entity_path))
         return ({}, _NO_ZNODE) if found is None else (decode_config(found[0]), found[1].version)
@@ -151,7 +151,10 @@ class ConfigZnodes(ControllerZnodes):
         raise ConfigConflictError(path)
 
     def _remove_empty_user(self, user: str) -> None:
-        """ZooKeeper refuses each of these deletions if the znode has got a child or an override meanwhile."""
+        """Delete a user's znodes if it has neither overrides nor clients.
+
+        ZooKeeper refuses each of these deletions if the znode has got a child or an override meanwhile.
+        """
         if self._one(Delete(paths.config_entity(f"{user}/{paths.CLIENT_CONFIG}"))).code is not Code.NOT_EMPTY:
             config, version = self.versioned_config(user)
             if not config and version != _NO_ZNODE:

@@ -22,7 +22,10 @@ from odradek.timer.sharing import shared
 
 
 def eligibility_path(partition: TopicPartition) -> str:
-    """As a child of the state it shows in that znode's stat, and every controller deletes it."""
+    """Return the path of a partition's `eligible` znode.
+
+    As a child of the state it shows in that znode's stat, and every controller deletes it.
+    """
     return f"{paths.partition_state(partition)}/eligible"
 
 
@@ -36,7 +39,7 @@ def once_written(state: PartitionState) -> PartitionState:
 
 
 def state_write(partition: TopicPartition, state: PartitionState) -> SetData | Multi:
-    """The state and its eligible replicas change in one transaction."""
+    """Return the request that writes a partition's state and its eligible replicas in one transaction."""
     write = SetData(paths.partition_state(partition), encode_partition_state(state), state.partition_epoch)
     eligibility = state.eligibility
     if eligibility.is_empty:
@@ -46,7 +49,10 @@ def state_write(partition: TopicPartition, state: PartitionState) -> SetData | M
 
 
 def encode_eligibility(state: PartitionState) -> bytes:
-    """For a state as it is stored. The epochs make it void once a controller that does not know it writes the state."""
+    """Encode the `eligible` znode for a state as it is stored.
+
+    The epochs make it void once a controller that does not know it writes the state.
+    """
     return encode_object(
         {
             "version": 1,
@@ -63,7 +69,10 @@ def encode_eligibility(state: PartitionState) -> bytes:
 
 
 def decode_eligibility(data: bytes | None, state: PartitionState) -> Eligibility:
-    """Empty if it is void or cannot be read, which only makes an election wait for more replicas."""
+    """Decode the `eligible` znode of a state.
+
+    The result is empty if the znode is void or cannot be read, which only makes an election wait for more replicas.
+    """
     value, what = parse_object(data) or {}, "eligible replicas"
     if (value.get("leader_epoch"), value.get("partition_epoch")) == (state.leader_epoch, state.partition_epoch):
         with suppress(PayloadError):

@@ -11,12 +11,15 @@ FULL_BROKERS: Final = "/brokers/full"
 
 
 def read_full_brokers(zk: ZnodeAccess) -> set[int]:
-    """Raises `ZkError`."""
+    """Return the ids of the brokers whose log directories are all full. Raises `ZkError`."""
     return {int(name) for name in zk.children(FULL_BROKERS, watch=False) if name.isdecimal()}
 
 
 def write_fullness(zk: ZnodeAccess, broker: int, *, is_full: bool) -> None:
-    """A znode that exists may belong to an earlier session, so it is replaced. Raises `ZkError`."""
+    """Create or delete the znode that marks a broker as full.
+
+    A znode that exists may belong to an earlier session, so it is replaced. Raises `ZkError`.
+    """
     path = f"{FULL_BROKERS}/{broker}"
     zk.delete_recursive(path)
     if is_full:

@@ -15,7 +15,7 @@ MACHINES = "/brokers/machines"
 
 
 def read_machines(zk: ZnodeAccess) -> dict[int, dict[int, int]]:
-    """By machine: the broker id of each process number. Raises `ZkError` and `PayloadError`."""
+    """Return the broker id of each process number, by machine. Raises `ZkError` and `PayloadError`."""
     names = [name for name in zk.children(MACHINES, watch=False) if name.isdecimal()]
     if not names:
         return {}

@@ -118,7 +118,7 @@ def client_metrics_config(subscription: str) -> str:
 
 
 def _znode_name(text: str) -> str:
-    """ZooKeeper takes no name of dots only."""
+    """Escape text as a znode name. That includes a name of dots only, which ZooKeeper refuses."""
     name = sanitize(text)
     return name if name.strip(".") else name.replace(".", "%2E")
 

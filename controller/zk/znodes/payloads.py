@@ -222,7 +222,7 @@ def encode_controller(broker_id: int, timestamp_ms: int, kraft_epoch: int = -1) 
 
 
 def decode_controller(data: bytes | None) -> ControllerZnode | None:
-    """None if the content is no JSON; `PayloadError` if `brokerid` is missing or no integer."""
+    """Parse `/controller`, or return None if it is no JSON. Raises `PayloadError` without an integer `brokerid`."""
     value = _parse_leading(data, decode_controller)
     if value is None:
         return None
@@ -284,7 +284,10 @@ def encode_topic(topic: TopicZnode) -> bytes:
 
 
 def decode_topic(name: str, data: bytes | None) -> TopicZnode:
-    """A topic with no readable content has no partitions and no id. Raises `PayloadError` on wrong types."""
+    """Parse a topic's znode.
+
+    A topic with no readable content has no partitions and no id. Raises `PayloadError` on wrong types.
+    """
     what = f"topic {name}"
     value = _parse_leading(data, partial(decode_topic, name)) or {}
     raw_id = value.get("topic_id")
@@ -375,7 +378,10 @@ def encode_partition_state(state: PartitionState) -> bytes:
 
 @lru_cache(maxsize=_STATES)
 def decode_partition_state(data: bytes | None, version: int) -> PartitionState | None:
-    """None if the content is no JSON; `PayloadError` if a required key is missing or of the wrong type."""
+    """Parse a partition's state znode, or return None if it is no JSON.
+
+    Raises `PayloadError` if a required key is missing or of the wrong type.
+    """
     value = _parse_leading(data, partial(decode_partition_state, version=version))
     if value is None:
         return None
@@ -452,7 +458,7 @@ def encode_partitions(partitions: Sequence[TopicPartition]) -> bytes:
 
 
 def decode_partitions(data: bytes | None) -> list[TopicPartition]:
-    """Empty if the content is no JSON; `PayloadError` on wrong types."""
+    """Parse a list of partitions, which is empty if the content is no JSON. Raises `PayloadError` on wrong types."""
     value = _parse_leading(data, decode_partitions)
     if value is None:
         return []
@@ -489,9 +495,9 @@ def encode_reassignment(partitions: Mapping[TopicPartition, Sequence[int]]) -> b
 
 
 def decode_reassignment(data: bytes | None) -> dict[TopicPartition, tuple[int, ...]]:
-    """`/admin/reassign_partitions`. This reader is strict: an unknown key makes the whole content invalid.
+    """Parse `/admin/reassign_partitions` into the target replicas of each partition.
 
-    Raises `PayloadError` if the content is invalid.
+    Raises `PayloadError` if the content is invalid, which one unknown key makes it.
     """
     what = "partition reassignment"
     value = _require_object(data, what)
@@ -543,7 +549,10 @@ def encode_producer_id_block(block: ProducerIdBlock) -> bytes:
 
 
 def decode_producer_id_block(data: bytes | None) -> ProducerIdBlock | None:
-    """None only for null data (no block given out yet). Raises `PayloadError` for anything unreadable, `b""` too."""
+    """Parse `/latest_producer_id_block`.
+
+    Returns None only for null data (no block given out yet). Raises `PayloadError` for anything unreadable, `b""` too.
+    """
     if data is None:
         return None
     what = "/latest_producer_id_block"
@@ -575,7 +584,7 @@ def encode_feature(feature: FeatureZnode) -> bytes:
 
 
 def decode_feature(data: bytes | None) -> FeatureZnode:
-    """Raises `PayloadError` for anything but a valid version 1 or 2."""
+    """Parse `/feature`. Raises `PayloadError` for anything but a valid version 1 or 2."""
     what = "/feature"
     value = _require_object(data, what)
     version = checked_int(_required(value, "version", what), what)

@@ -20,12 +20,12 @@ class TokenZnodes(ZnodeAccess):
         return self.children(paths.DELEGATION_TOKENS, watch=False)
 
     def token(self, token_id: str) -> tuple[bytes, int] | None:
-        """Its content and the version of the znode; None if there is none."""
+        """Return a token's content and the version of its znode, or None if there is none."""
         found = self.read(f"{paths.DELEGATION_TOKENS}/{token_id}")
         return None if found is None else (found[0] or b"", found[1].version)
 
     def create_token(self, token_id: str, data: bytes) -> None:
-        """A new one, which the brokers are told of."""
+        """Store a new token, and notify the brokers."""
         self.create_recursive(f"{paths.DELEGATION_TOKENS}/{token_id}", data, fail_if_exists=False)
         self._tell(token_id)
 

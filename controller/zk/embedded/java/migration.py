@@ -43,7 +43,7 @@ class JavaStore:
     """The snapshots and transaction logs below a data directory, oldest first. `folders` is empty if there are none."""
 
     def __init__(self, directory: Path) -> None:
-        """Raises OSError: a folder that cannot be listed must not pass for an empty one."""
+        """List the store's files. Raises OSError: a folder that cannot be listed must not pass for an empty one."""
         self._directory = directory
         folders = [directory / name for name in _FOLDERS]
         paths = [path for folder in folders if folder.is_dir() for path in folder.iterdir()]
@@ -52,7 +52,7 @@ class JavaStore:
         self.folders = sorted({path.parent for _, path in self._snapshots + self._logs})
 
     def fingerprint(self) -> str:
-        """Of names and contents, so that it survives a copy of the directory. Raises OSError."""
+        """Return a hash of the files' names and contents, which survives a copy of the directory. Raises OSError."""
         digest = hashlib.sha256()
         for _, path in self._snapshots + self._logs:
             with path.open("rb") as file:
@@ -116,7 +116,10 @@ def _numbered(paths: list[Path], kind: str) -> list[tuple[int, Path]]:
 
 
 def _is_gap(zxid: int, following: int) -> bool:
-    """The low 32 bits of a zxid start again at 1 after each election of an ensemble."""
+    """Whether transactions are missing between two zxids.
+
+    The low 32 bits of a zxid start again at 1 after each election of an ensemble.
+    """
     return following > zxid + 1 and following & 0xFFFFFFFF > 1
 
 
@@ -145,7 +148,10 @@ def import_if_needed(directory: Path, log: Callable[[str], None]) -> dict[int, b
 
 
 def check_no_embedded_store(directory: Path) -> None:
-    """Before the Java server starts, which would ignore an embedded store. Raises StoreError and OSError."""
+    """Raise StoreError if the directory has an embedded store, which the Java server would ignore.
+
+    Call it before the Java server starts. It also raises OSError.
+    """
     if not (embedded := _embedded_files(directory)):
         return
     problem = f"{directory} has a store of the embedded ZooKeeper, which the Java server cannot read"
@@ -182,7 +188,7 @@ def _import(java: JavaStore, directory: Path, log: Callable[[str], None]) -> _Re
 
 
 def _check_acls(machine: Machine) -> None:
-    """No client of the embedded server could match an ACL of SASL or TLS."""
+    """Raise StoreError for an ACL that no client of the embedded server could match, such as one of SASL or TLS."""
     for path, node in machine.tree.nodes.items():
         for acl in node.acl:
             if acl.scheme not in _ACL_SCHEMES:
@@ -190,7 +196,7 @@ def _check_acls(machine: Machine) -> None:
 
 
 def _committed_receipt(directory: Path) -> _Receipt | None:
-    """None also for a damaged receipt, which proves no import."""
+    """Return the receipt of a completed import, or None. A damaged receipt proves no import."""
     try:
         fields = json.loads((directory / RECEIPT).read_bytes())
         receipt = _Receipt(fields["fingerprint"], int(fields["zxid"]), list(map(int, fields["sessions"])))
@@ -200,7 +206,10 @@ def _committed_receipt(directory: Path) -> _Receipt | None:
 
 
 def _java_password(session_id: int) -> bytes:
-    """ZooKeeper stores no passwords: each is 16 bytes of java.util.Random, seeded with the id and a constant."""
+    """Compute the password that the Java server gave to a session.
+
+    ZooKeeper stores no passwords: each is 16 bytes of java.util.Random, seeded with the id and a constant.
+    """
     multiplier = 0x5DEECE66D
     state = session_id ^ 0xB3415C00 ^ multiplier
     words = []

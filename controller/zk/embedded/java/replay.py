@@ -34,7 +34,7 @@ class Replay:
             self._paths_by_owner[node.owner].add(path)
 
     def apply(self, entry: Entry) -> None:
-        """Raises JuteError for a transaction that cannot be decoded."""
+        """Apply one logged transaction. Raises JuteError if it cannot be decoded."""
         parts = [entry]
         if entry.kind == codes.MULTI:
             body = entry.body
@@ -48,7 +48,10 @@ class Replay:
         self.zxid = entry.zxid
 
     def tree(self) -> Tree:
-        """Raises StoreError if the log ended before it had made the snapshot consistent."""
+        """Return the resulting tree.
+
+        Raises StoreError if the log ended before it had made the snapshot consistent.
+        """
         for path, node in self._nodes.items():
             if max(node.mzxid, node.pzxid) > self.zxid or not node.acl or self._parent(path) is None:
                 raise StoreError(f"znode {path} needs transactions after zxid {self.zxid:#x}, which are missing")

@@ -36,7 +36,10 @@ class Snapshot:
 
 
 def read_snapshot(path: Path) -> Snapshot:
-    """Raises StoreError if the file is compressed, incomplete or damaged, and OSError."""
+    """Read the sessions and znodes of a snapshot file.
+
+    Raises StoreError if the file is compressed, incomplete or damaged, and OSError.
+    """
     if path.suffix in (".gz", ".snappy"):
         raise StoreError(
             f"{path} is compressed, which is not supported; start and stop once with --java to write a plain snapshot"
@@ -58,7 +61,7 @@ def read_snapshot(path: Path) -> Snapshot:
 
 
 def _verify(path: Path) -> None:
-    """In constant memory, before any length in the file is trusted."""
+    """Check a snapshot's header and checksum in constant memory, before any length in the file is trusted."""
     with path.open("rb") as file:
         if file.read(len(_MAGIC)) != _MAGIC:
             raise StoreError(f"{path} is damaged: it has no header of a version 2 snapshot")

@@ -107,6 +107,6 @@ def text_bytes(value: str) -> bytes:
 
 
 def vector_bytes(items: Iterable[bytes]) -> bytes:
-    """Of items that are encoded."""
+    """Join encoded items into a vector."""
     found = list(items)
     return _INT.pack(len(found)) + b"".join(found)

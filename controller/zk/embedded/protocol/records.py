@@ -92,7 +92,7 @@ class Check(NamedTuple):
 
 
 class Read(NamedTuple):
-    """exists, getData, getChildren, getChildren2: the type that it came with says which."""
+    """An exists, getData, getChildren or getChildren2 request. The type in its header says which."""
 
     path: str
     watch: bool = False
@@ -115,7 +115,7 @@ class SetWatches(NamedTuple):
     recursive: list[str]
 
     def how_many(self) -> int:
-        """Of all its watches."""
+        """The number of watches in the request, of all kinds."""
         return sum(map(len, (self.data, self.exist, self.children, self.persistent, self.recursive)))
 
 
@@ -125,7 +125,7 @@ class AddWatch(NamedTuple):
 
 
 class WatchKind(NamedTuple):
-    """checkWatches and removeWatches."""
+    """A checkWatches or removeWatches request."""
 
     path: str
     kind: int
@@ -177,7 +177,7 @@ class Created(NamedTuple):
 
 
 class Stated(NamedTuple):
-    """Of exists, setData and setACL."""
+    """The response to exists, setData and setACL."""
 
     stat: Stat
 
@@ -188,7 +188,7 @@ class Data(NamedTuple):
 
 
 class Children(NamedTuple):
-    """Of getChildren (no stat) and getChildren2."""
+    """The response to getChildren (without a stat) and getChildren2."""
 
     names: list[str]
     stat: Stat | None
@@ -200,25 +200,25 @@ class AclList(NamedTuple):
 
 
 class Path(NamedTuple):
-    """Of sync."""
+    """The response to sync."""
 
     path: str
 
 
 class Paths(NamedTuple):
-    """Of getEphemerals."""
+    """The response to getEphemerals."""
 
     paths: list[str]
 
 
 class Number(NamedTuple):
-    """Of getAllChildrenNumber, and the zero that addWatch is answered with."""
+    """The response to getAllChildrenNumber, and the zero that addWatch is answered with."""
 
     value: int
 
 
 class Clients(NamedTuple):
-    """Of whoAmI: pairs of scheme and user."""
+    """The response to whoAmI: pairs of scheme and user."""
 
     infos: list[tuple[str, str]]
 

@@ -54,7 +54,7 @@ def allows(acl: Acls, perms: int, identities: Sequence[Identity]) -> bool:
 
 
 def check(acl: Acls, perms: int, identities: Sequence[Identity]) -> None:
-    """Raises Refused(NO_AUTH)."""
+    """Raise Refused(NO_AUTH) unless one of the identities has one of `perms`."""
     if not allows(acl, perms, identities):
         raise Refused(codes.NO_AUTH)
 

@@ -68,7 +68,7 @@ class Effects:
 
 
 class Machine(State):
-    """One server."""
+    """The state machine of one ZooKeeper server, which turns requests into `Effects`."""
 
     def __init__(
         self, sessions: Sessions, limits: Limits | None = None, tree: Tree | None = None, zxid: int = 0
@@ -85,7 +85,7 @@ class Machine(State):
     # -- what happens to the server
 
     def connect(self, connection: Connection, request: records.ConnectRequest, now: Moment) -> Effects:
-        """The first request of a connection: a new session, or an old one that goes on here."""
+        """Handle a connection's first request, which opens a new session or resumes an old one."""
         limits, session_id = self.limits, request.session_id
         is_ahead = request.last_zxid_seen > self.zxid  # it has seen a state that is not ours
         if is_ahead or (session_id == 0 and len(self.sessions.live) >= limits.max_sessions):
@@ -111,7 +111,7 @@ class Machine(State):
         return self._take()
 
     def handle(self, connection: Connection, xid: int, kind: int, request: Request | None, now: Moment) -> Effects:
-        """Any further request; None is one of a type that does not exist."""
+        """Handle a request after the first. `request` is None if its type does not exist."""
         session = self.sessions.live.get(connection.session_id)
         if session is None or not connection.is_open:
             # What was in flight when the session ended.
@@ -140,7 +140,7 @@ class Machine(State):
         return self._take()
 
     def disconnect(self, connection: Connection) -> None:
-        """Its socket has gone; the session stays until its time is over."""
+        """Forget a closed connection and its watches. Its session stays until it times out."""
         connection.is_open = False
         self.data_watches.remove_watcher(connection)
         self.child_watches.remove_watcher(connection)
@@ -166,7 +166,7 @@ class Machine(State):
         return min((each for each in deadlines if each is not None), default=None)
 
     def end_session(self, session_id: int, now: Moment) -> None:
-        """As if its time were over. What comes of it is in the effects of the next step."""
+        """End a session as if it had timed out. What comes of it is in the effects of the next step."""
         self._commit(session_id, CloseSessionTxn(), now)
         connection = self.attached.get(session_id)
         if connection is not None:

@@ -54,11 +54,14 @@ class Preparer:
         self._drafts: dict[str, Draft | None] | None = None
 
     def single(self, request: Any) -> Part:
-        """Raises Refused."""
+        """Check one write and return its transaction. Raises Refused."""
         return _CHECKS[type(request)](self, request)
 
     def multi(self, ops: Sequence[records.Write]) -> MultiTxn:
-        """All operations, or the error that one of them makes: earlier ones count as good, later ones as undone."""
+        """Check the operations of a multi, and return its transaction.
+
+        If one is refused, every part is an error: OK for earlier ones, and RUNTIME_INCONSISTENCY for later ones.
+        """
         self._drafts = {}
         parts: list[Part] = []
         for op in ops:
@@ -115,7 +118,7 @@ class Preparer:
         return self._deleted(path, above, parent)
 
     def delete_container(self, request: records.DeleteContainer) -> DeleteTxn:
-        """Of the server's own reaper, which asks for no permission."""
+        """Check a deletion by the server's own reaper, which needs no permission, and return its transaction."""
         path = request.path
         above = parent_of(path)
         if path in RESERVED:
@@ -152,7 +155,7 @@ class Preparer:
         return self._node(path)
 
     def _node(self, path: str) -> Node | Draft:
-        """As it would be now. Raises Refused(NO_NODE)."""
+        """Return the node as earlier operations of this request leave it. Raises Refused(NO_NODE)."""
         if (found := self._find(path)) is None:
             raise Refused(codes.NO_NODE)
         return found

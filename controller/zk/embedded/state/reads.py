@@ -59,8 +59,10 @@ def _children2(state: State, connection: Connection, request: records.Read) -> r
 
 
 def _multi_read(state: State, connection: Connection, request: records.MultiRead) -> records.MultiResult:
-    """Raises Refused(MARSHALLING_ERROR) when the answer would be larger than any client takes: a request of 1 MiB can
-    ask for one large node fifty thousand times.
+    """Answer a multiRead with the result or error of each read.
+
+    Raises Refused(MARSHALLING_ERROR) when the answer would be larger than any client takes: a request of 1 MiB can ask
+    for one large node fifty thousand times.
     """
     results: list[Any] = []
     left = MAX_ANSWER_BYTES
@@ -84,7 +86,7 @@ def _get_acl(state: State, connection: Connection, request: records.OfPath) -> r
 
 
 def _sync(state: State, connection: Connection, request: records.OfPath) -> records.Path:
-    """With one node everything is where it should be."""
+    """Answer a sync at once, since a single server never lags."""
     return records.Path(request.path)
 
 

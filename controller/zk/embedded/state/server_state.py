@@ -14,7 +14,7 @@ from odradek.controller.zk.embedded.state.watches import PERSISTENT, RECURSIVE, 
 
 @dataclass(slots=True, eq=False)
 class Connection:
-    """A client's, as the machine knows it."""
+    """A client's connection, as the state machine knows it."""
 
     address: str = "127.0.0.1"
     session_id: int = 0
@@ -26,7 +26,7 @@ class Connection:
 
 
 class State:
-    """Of one server. `zxid` is that of the last transaction."""
+    """The znodes, sessions and watches of one server. `zxid` is that of the last transaction."""
 
     def __init__(self, sessions: Sessions, tree: Tree, zxid: int, max_watches: int) -> None:
         self.tree = tree
@@ -41,12 +41,12 @@ class State:
         return len(self.data_watches) + len(self.child_watches)
 
     def check_room(self) -> None:
-        """For one more watch. Raises Refused(THROTTLED)."""
+        """Raise Refused(THROTTLED) if there is no room for one more watch."""
         if len(self.data_watches) + len(self.child_watches) >= self.max_watches:
             raise Refused(codes.THROTTLED)
 
     def watch_always(self, connection: Connection, path: str, *, recursive: bool) -> None:
-        """A watch that no event uses up."""
+        """Add a persistent watch, which no event uses up."""
         self.data_watches.add(path, connection, RECURSIVE if recursive else PERSISTENT)
         if not recursive:
             self.child_watches.add(path, connection, PERSISTENT)

@@ -17,12 +17,15 @@ class Session:
 
 
 def first_session_id(wall_ms: int) -> int:
-    """Of a server that starts now: later than those of servers before it, as ZooKeeper makes them (server 1)."""
+    """Return the first session id of a server that starts now.
+
+    It is above those of earlier servers, and made as ZooKeeper's server 1 makes it.
+    """
     return ((wall_ms << 24) & 0xFFFFFFFFFFFFFFFF) >> 8 | 1 << 56
 
 
 class Sessions:
-    """The live ones."""
+    """The live sessions, with their passwords and deadlines."""
 
     def __init__(self, next_id: int, secret: bytes) -> None:
         self.next_id = next_id
@@ -48,7 +51,7 @@ class Sessions:
         self.live.pop(session_id, None)
 
     def touch(self, session: Session, monotonic_ms: int) -> None:
-        """Its client was heard from."""
+        """Renew a session's deadline, because its client was heard from."""
         deadline = monotonic_ms + session.timeout_ms
         if deadline < session.deadline_ms:
             # A shorter timeout was agreed on after a reconnect: the one queued would be too late.

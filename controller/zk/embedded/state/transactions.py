@@ -42,7 +42,7 @@ class ErrorTxn(NamedTuple):
 
 
 class MultiTxn(NamedTuple):
-    """All of them good, or all `ErrorTxn`."""
+    """The transaction of a multi. Either all its parts are good, or all are `ErrorTxn`."""
 
     parts: tuple[Part, ...]
 
@@ -60,7 +60,7 @@ Change = Part | MultiTxn | CreateSessionTxn | CloseSessionTxn
 
 
 class Transaction(NamedTuple):
-    """`wall_ms` is the moment of it: ctime and mtime."""
+    """A logged change with its zxid and session. `wall_ms` is its time, which becomes ctime and mtime."""
 
     zxid: int
     session_id: int

@@ -32,7 +32,7 @@ _READ_ONLY: Acls = (Acl(codes.READ, "world", "anyone"),)
 
 
 def ttl_owner(ttl_ms: int) -> int:
-    """As a signed 64-bit number, like all owners."""
+    """Encode a time to live as a znode's owner, which is a signed 64-bit number."""
     return (_TTL_MASK | ttl_ms) - (1 << 64)
 
 
@@ -129,7 +129,7 @@ class Tree:
 
     @classmethod
     def restored(cls, nodes: Iterable[tuple[str, Node]]) -> Tree:
-        """Out of a snapshot, which has parents before their children."""
+        """Build a tree from the nodes of a snapshot, which has parents before their children."""
         tree = cls()
         for path in ("/zookeeper/config", "/zookeeper/quota", "/zookeeper"):
             tree.delete(path, 0)
@@ -222,7 +222,7 @@ class Tree:
         on_event(codes.NODE_CHILDREN_CHANGED, above or "/", parent.acl)
 
     def end_session(self, session_id: int, zxid: int, on_event: OnEvent = _nothing) -> None:
-        """Its ephemeral nodes go."""
+        """Delete a session's ephemeral nodes."""
         for path in list(self.ephemerals.get(session_id, ())):
             self.delete(path, zxid, on_event)
 

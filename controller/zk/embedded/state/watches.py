@@ -22,7 +22,7 @@ class WatchTable(Generic[Watcher]):
         self._size = 0
 
     def __len__(self) -> int:
-        """Pairs of a path and a watcher."""
+        """The number of pairs of a path and a watcher."""
         return self._size
 
     def add(self, path: str, watcher: Watcher, mode: int = STANDARD) -> None:
@@ -39,7 +39,7 @@ class WatchTable(Generic[Watcher]):
         return bool(self._by_path.get(path, {}).get(watcher, 0) & modes)
 
     def remove(self, path: str, watcher: Watcher, modes: int) -> bool:
-        """False if there was none of these modes."""
+        """Remove these modes of a watcher from a path. Returns False if it had none of them."""
         table = self._by_path.get(path, {})
         before = table.get(watcher, 0)
         if not before & modes:
@@ -60,7 +60,7 @@ class WatchTable(Generic[Watcher]):
         return True
 
     def remove_watcher(self, watcher: Watcher) -> None:
-        """All of a connection's."""
+        """Remove all watches of a connection."""
         for path in list(self._by_watcher.get(watcher, ())):
             self.remove(path, watcher, ANY)
 

@@ -20,7 +20,10 @@ from odradek.platform.files import fs
 
 
 def compact(directory: Path) -> None:
-    """Raises StoreError and OSError."""
+    """Write a snapshot of the closed logs, and delete them and the older snapshots.
+
+    Raises StoreError and OSError.
+    """
     closed = files(directory, "log")[:-1]
     if not closed:
         return

@@ -24,7 +24,7 @@ class StoreError(Exception):
 
 
 def frame(payload: bytes) -> bytes:
-    """With its head."""
+    """Return the payload behind a header with its length and checksum."""
     return _FRAME.pack(_MARK, len(payload), zlib.crc32(payload)) + payload
 
 
@@ -69,7 +69,7 @@ def _has_frame_after(data: bytes, at: int) -> bool:
 
 
 def write_durably(path: Path, data: bytes) -> None:
-    """Whole or not at all. Raises OSError."""
+    """Replace a file atomically, and sync it and its directory. Raises OSError."""
     temporary = path.with_name(f"{path.name}.tmp")
     with temporary.open("wb") as file:
         file.write(data)
@@ -80,7 +80,7 @@ def write_durably(path: Path, data: bytes) -> None:
 
 
 def sync_directory(directory: Path) -> None:
-    """So that names in it are durable too. Windows has no such call."""
+    """Sync a directory, so that the names in it are durable too. It does nothing on Windows, which has no such call."""
     if IS_WINDOWS:
         return
     descriptor = fs.open(directory, os.O_RDONLY)

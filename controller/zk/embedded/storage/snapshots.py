@@ -17,7 +17,7 @@ _NODES_A_FRAME = 1_000
 
 
 def files(directory: Path, kind: str) -> list[tuple[int, Path]]:
-    """``kind.zxid`` of a directory, oldest first."""
+    """Return the zxid and path of each ``kind.zxid`` file in a directory, oldest first."""
     found = []
     for path in directory.glob(f"{kind}.*"):
         suffix = path.name.removeprefix(f"{kind}.")
@@ -31,7 +31,7 @@ def file_name(kind: str, zxid: int) -> str:
 
 
 def write_snapshot(directory: Path, machine: Machine) -> None:
-    """As ``snapshot.ZXID``. Raises OSError."""
+    """Write the machine's sessions and znodes to ``snapshot.ZXID``. Raises OSError."""
     sessions = machine.sessions
     head = long_bytes(machine.zxid) + long_bytes(sessions.next_id)
     live = vector_bytes(long_bytes(each.session_id) + int_bytes(each.timeout_ms) for each in sessions.live.values())
@@ -46,7 +46,7 @@ def write_snapshot(directory: Path, machine: Machine) -> None:
 
 
 def read_snapshot(path: Path, sessions: Sessions, limits: Limits, monotonic_ms: int) -> Machine:
-    """Sessions get their whole timeout again. Raises StoreError."""
+    """Build a machine from a snapshot file. Sessions get their whole timeout again. Raises StoreError."""
     payloads, _ = read_frames(path, SNAPSHOT_MAGIC)
     try:
         head = Reader(payloads[0])

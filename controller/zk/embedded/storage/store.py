@@ -30,7 +30,10 @@ class FileStore:
     """One data directory, held by one server at a time."""
 
     def __init__(self, directory: Path, log_bytes: int = LOG_BYTES) -> None:
-        """Raises StoreError if another server has it, OSError if it can't be written."""
+        """Create and lock the directory.
+
+        Raises StoreError if another server has it, OSError if it can't be written.
+        """
         self.directory = directory.absolute()
         self._log_bytes = log_bytes
         self._pending: list[bytes] = []
@@ -125,7 +128,7 @@ class FileStore:
         self._written = self._file.tell()
 
     def _compact(self) -> None:
-        """One at a time; what a later one finds it does too."""
+        """Start the process that writes a snapshot, unless one is running. A later one does what is left."""
         if self._compaction is not None:
             code = self._compaction.poll()
             if code is None:
@@ -139,7 +142,7 @@ class FileStore:
 
 
 def _write_all(file: IO[bytes], data: bytes) -> None:
-    """An unbuffered write may take a part only, on a disk that is getting full; what follows then raises OSError."""
+    """Write all of `data`, or raise OSError. An unbuffered write may take only a part if the disk is nearly full."""
     left = memoryview(data)
     while left:
         left = left[file.write(left) :]

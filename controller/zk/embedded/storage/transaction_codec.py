@@ -33,13 +33,13 @@ def encode(transaction: Transaction) -> bytes:
 
 
 def decode(reader: Reader) -> Transaction:
-    """Raises JuteError."""
+    """Read one transaction. Raises JuteError."""
     zxid, session_id, wall_ms, kind = reader.int64(), reader.int64(), reader.int64(), reader.int32()
     return Transaction(zxid, session_id, wall_ms, _decode_change(reader, kind))
 
 
 def encode_node(path: str, node: Node) -> bytes:
-    """For a snapshot."""
+    """Encode a znode with its path, for a snapshot."""
     numbers = struct.pack(
         ">qqqqiiiqq",
         node.czxid,
@@ -56,7 +56,7 @@ def encode_node(path: str, node: Node) -> bytes:
 
 
 def decode_node(reader: Reader) -> tuple[str, Node]:
-    """Raises JuteError."""
+    """Read a znode and its path from a snapshot. Raises JuteError."""
     path = reader.text()
     node = Node(reader.buffer(), _read_acl(reader), 0, 0, 0)
     decode_stat(reader, node)
