@@ -126,7 +126,7 @@ def _partitions(topics: list[AddPartitionsToTxnTopic]) -> list[TopicPartition]:
 
 
 def _refused(wanted: list[TopicPartition], faults: Errors) -> Errors:
-    """Nothing is added when a partition is at fault; the others were not attempted."""
+    """The errors of a request with a faulty partition: its fault, and OPERATION_NOT_ATTEMPTED for the others."""
     return {tp: faults.get(tp, ErrorCode.OPERATION_NOT_ATTEMPTED) for tp in wanted}
 
 
@@ -145,7 +145,7 @@ def _entry_by_entry(topics: list[AddPartitionsToTxnTopic], error: ErrorCode) -> 
 
 
 def _topic_results(errors: Errors) -> list[AddPartitionsToTxnTopicResult]:
-    """Each topic and each partition once."""
+    """The response's results by topic, with each topic and each partition once."""
     by_topic: dict[str, list[AddPartitionsToTxnPartitionResult]] = {}
     for tp, error in errors.items():
         by_topic.setdefault(tp.topic, []).append(

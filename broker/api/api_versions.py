@@ -43,7 +43,7 @@ def handle(call: Call[ApiVersionsRequest | None]) -> ApiVersionsResponse:
 def answer(
     broker: BrokerContext, connection: ConnectionInfo, version: int, request: ApiVersionsRequest | None
 ) -> ApiVersionsResponse:
-    """Also for a client that has not authenticated yet. Raises `ApiError`."""
+    """Build the ApiVersions response, also for a client that has not authenticated yet. Raises `ApiError`."""
     low, high = broker.served_versions[ApiKey.API_VERSIONS]
     if request is None or version > high:  # the network layer sends this error in version 0
         return ApiVersionsResponse(
@@ -76,7 +76,7 @@ def answer(
 
 @lru_cache(maxsize=2)
 def _entries(served: tuple[tuple[int, tuple[int, int]], ...]) -> tuple[ApiVersion, ...]:
-    """Cached, because every new connection asks for them."""
+    """The response's list of APIs and versions. It is cached, because every new connection asks for it."""
     return tuple(ApiVersion(api_key=key, min_version=low, max_version=high) for key, (low, high) in sorted(served))
 
 

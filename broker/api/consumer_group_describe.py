@@ -96,7 +96,7 @@ def _member(member: ConsumerMemberDescription, names: Mapping[bytes, str]) -> Me
 
 
 def _assignment(partitions: Partitions, names: Mapping[bytes, str]) -> Assignment:
-    """Topics that do not exist any more are left out."""
+    """Partitions as an assignment of the response, without the topics that no longer exist."""
     return Assignment(
         topic_partitions=[
             TopicPartitions(topic_id=topic_id, topic_name=names[topic_id], partitions=numbers)

@@ -60,7 +60,7 @@ def handle(call: Call[CreateAclsRequest]) -> CreateAclsResponse:
 
 
 def _binding(wanted: AclCreation) -> Binding:
-    """Raises ApiError for what only a filter may say, which fails the request as a whole."""
+    """The ACL binding of a creation. Raises ApiError for what only a filter may say, which fails the whole request."""
     codes = (wanted.resource_type, wanted.resource_pattern_type, wanted.operation, wanted.permission_type)
     if ANY in codes or wanted.resource_pattern_type == MATCH:
         raise ApiError(ErrorCode.UNKNOWN_SERVER_ERROR)

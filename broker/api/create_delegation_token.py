@@ -22,7 +22,7 @@ _USER = "User"
 
 
 def _answer(call: Call[CreateDelegationTokenRequest]) -> CreateDelegationTokenResponse:
-    """With whose token it is, and no token."""
+    """A response that names the token's owner and requester, and has no token yet."""
     owner = _owner(call)
     response = CreateDelegationTokenResponse(
         principal_type=owner.type,

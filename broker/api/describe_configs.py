@@ -89,7 +89,7 @@ def _describe(
 def _entries(
     call: Call[DescribeConfigsRequest], resource: DescribeConfigsResource, inherited: list[ConfigEntry]
 ) -> Iterable[ConfigEntry]:
-    """`inherited` has the configs of a topic without overrides."""
+    """Authorize a resource, and return its config entries. `inherited` has the configs of a topic without overrides."""
     broker, name = call.broker, resource.resource_name
     if resource.resource_type == TOPIC_RESOURCE:
         require(call, Operation.DESCRIBE_CONFIGS, ResourceType.TOPIC, name)
@@ -127,7 +127,10 @@ def _entries(
 
 
 def _result(call: Call[DescribeConfigsRequest], entry: ConfigEntry) -> DescribeConfigsResourceResult:
-    """The encoder leaves out the source, synonyms, type and documentation in versions that lack them."""
+    """A config entry as the response has it.
+
+    The encoder leaves out the source, synonyms, type and documentation in versions that lack them.
+    """
     synonyms = entry.synonyms if call.request.include_synonyms else ()
     result = DescribeConfigsResourceResult(
         name=entry.name,

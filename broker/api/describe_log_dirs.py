@@ -105,7 +105,10 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
 
 
 def _set_aside(log: PartitionLog, unwanted: list[SetAsideFile]) -> list[SetAsideFile]:
-    """What is left of its files. One that has changed since it was listed stays."""
+    """Delete the `unwanted` set-aside files of a log, and list the rest.
+
+    One that has changed since it was listed stays.
+    """
     (topic, partition), named = log.topic_partition, {(each.path, each.size) for each in unwanted}
     files = [
         SetAsideFile(topic=topic, partition=partition, path=plain_path(os.path.join(log.directory, name)), size=size)
@@ -117,7 +120,10 @@ def _set_aside(log: PartitionLog, unwanted: list[SetAsideFile]) -> list[SetAside
 
 
 def _add_damage(response: DescribeLogDirsResponse, logs: LogManager) -> None:
-    """Of all logs. First what is pending, so that 0 comes with all that the checks have found."""
+    """Add the scrubber's progress and the damaged ranges of all logs to the response.
+
+    What is pending is read first, so that 0 comes with all that the checks have found.
+    """
     scrubber = logs.scrubber
     response.scrub_pending, response.scrub_age_ms = scrubber.pending, scrubber.age_ms
     response.scrub_started_ms, response.scrub_has_completed = scrubber.started_ms, scrubber.has_completed
@@ -140,7 +146,7 @@ def _add_damage(response: DescribeLogDirsResponse, logs: LogManager) -> None:
 
 
 def _space(directory: LogDir, reserves: Reserves, *, with_inodes: bool) -> DescribeLogDirsResult:
-    """A directory that hangs has REQUEST_TIMED_OUT."""
+    """A log directory's result with its total and usable space. A directory that hangs has REQUEST_TIMED_OUT."""
     path = directory.path
     try:
         if (space := directory.space()) is None:

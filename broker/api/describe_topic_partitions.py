@@ -96,7 +96,7 @@ def _topic(call: _Call, snapshot: MetadataSnapshot, name: str) -> DescribeTopicP
 def _partitions(
     call: _Call, snapshot: MetadataSnapshot, topic: str, partitions: Partitions
 ) -> list[DescribeTopicPartitionsResponsePartition]:
-    """As in Metadata, except that a partition without a leader has no error."""
+    """Describe partitions as Metadata does, except that a partition without a leader has no error."""
     answers = partition_answers(snapshot, partitions, call.connection.listener_name, MetadataResponse.MAX_VERSION)
     standings = (snapshot.standings.get(TopicPartition(topic, each.partition_index), Standing()) for each in answers)
     return [

@@ -19,7 +19,7 @@ from odradek.network.protocol.uuids import ZERO_UUID, new_uuid
 
 @api(ApiKey.GET_TELEMETRY_SUBSCRIPTIONS, versions=(0, 0), enabled=is_enabled)
 def handle(call: Call[GetTelemetrySubscriptionsRequest]) -> GetTelemetrySubscriptionsResponse:
-    """A client without an id gets one."""
+    """Tell the client which metrics to push, and how often. A client without an id gets one."""
     telemetry = call.broker.telemetry
     assert telemetry is not None
     instance = call.request.client_instance_id

@@ -64,7 +64,10 @@ def handle(call: Call[LeaderAndIsrRequest]) -> LeaderAndIsrResponse:
 
 
 def _take_plan(call: Call[LeaderAndIsrRequest], planned: PlannedChanges) -> LeaderAndIsrResponse:
-    """The response does not wait for a drain, since an election after a failure may be queued behind it."""
+    """Start the drains for the controller's planned leader changes, and return the response.
+
+    The response does not wait for a drain, since an election after a failure may be queued behind it.
+    """
     request, manager = call.request, call.broker.replica_manager
     if is_of_older_controller(request, manager.controller_epoch):
         return leader_and_isr_error(request, call.version, ErrorCode.STALE_CONTROLLER_EPOCH)

@@ -102,7 +102,10 @@ def handle(call: Call[ListOffsetsRequest]) -> ListOffsetsResponse | None:
 
 
 def _is_held(call: Call[ListOffsetsRequest]) -> bool:
-    """A client may have learned of a new partition before its leader has. Nothing waits for a deleted topic."""
+    """Hold the request if it names a partition that is not known yet. Returns whether it is held.
+
+    A client may have learned of a new partition before its leader has. Nothing waits for a deleted topic.
+    """
     cache, deletions = call.broker.metadata_cache, call.broker.holds.deletions
     unknown = {
         topic.name: each.partition_index
@@ -120,7 +123,10 @@ def _is_held(call: Call[ListOffsetsRequest]) -> bool:
 def _search(
     call: Call[ListOffsetsRequest], response: ListOffsetsResponse, left: deque[_Lookup], remote: list[_Lookup]
 ) -> None:
-    """Each log is searched by a reader of its directory. What needs the remote store follows."""
+    """Do the lookups that are `left`, and respond.
+
+    Each log is searched by a reader of its directory. What needs the remote store follows.
+    """
     try:
         while left:
             tp, asked, answers, position = lookup = left[0]

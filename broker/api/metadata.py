@@ -64,7 +64,10 @@ def _creates_topics(broker: BrokerContext, request: MetadataRequest) -> bool:
 
 
 def _has_many_partitions(snapshot: MetadataSnapshot) -> bool:
-    """Then a request for all topics is left to a handler thread, and gives way to a busy event loop."""
+    """Whether the cluster has more than `_MANY_PARTITIONS` topics or partitions.
+
+    Then a request for all topics is left to a handler thread, and gives way to a busy event loop.
+    """
     return len(snapshot.topics) > _MANY_PARTITIONS or sum(map(len, snapshot.topics.values())) > _MANY_PARTITIONS
 
 
@@ -136,7 +139,7 @@ def _topics_by_id(
 def _topics_by_name(
     call: Call[MetadataRequest], snapshot: MetadataSnapshot, names: Iterable[str]
 ) -> list[MetadataResponseTopic] | None:
-    """Returns None if the request is held."""
+    """Describe the named topics, and create missing ones if that is allowed. Returns None if the request is held."""
     broker = call.broker
     may_create = broker.config.get_bool("auto.create.topics.enable") and (
         call.version < 4 or call.request.allow_auto_topic_creation
@@ -180,7 +183,10 @@ def _operations(call: Call[MetadataRequest], name: str) -> int:
 
 
 def _add_standings(snapshot: MetadataSnapshot, topics: Iterable[MetadataResponseTopic]) -> None:
-    """For Odradek's own commands, which need them also where DescribeTopicPartitions is not offered."""
+    """Add each partition's `Standing` as a tagged field.
+
+    It is for Odradek's own commands, which need it also where DescribeTopicPartitions is not offered.
+    """
     for topic in topics:
         for partition in topic.partitions:
             standing = snapshot.standings.get(TopicPartition(topic.name or "", partition.partition_index))
@@ -191,7 +197,10 @@ def _add_standings(snapshot: MetadataSnapshot, topics: Iterable[MetadataResponse
 def _topics(
     call: Call[MetadataRequest], snapshot: MetadataSnapshot, wanted: Iterable[str | MetadataResponseTopic]
 ) -> list[MetadataResponseTopic]:
-    """`wanted` has the names of existing topics, and the answers for others."""
+    """The response's topics, from their cached encodings where possible.
+
+    `wanted` has the names of existing topics, and the answers for others.
+    """
     request, version, known, id_of = call.request, call.version, snapshot.topics, snapshot.topic_id
     if request.include_topic_authorized_operations or is_tagged(request):
         return [_topic(call, snapshot, each) if isinstance(each, str) else each for each in wanted]

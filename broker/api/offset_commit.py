@@ -99,7 +99,10 @@ def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Un
 def _store(
     broker: BrokerContext, decisions: Decisions, budget: Budget, began_ns: int | None, group: list[Commit]
 ) -> None:
-    """`began_ns` is None without a request quota."""
+    """Check and store a group of commits, and send the responses that are ready.
+
+    `began_ns` is None without a request quota.
+    """
     commits, added = Commits(broker, decisions), []
     for commit in group:
         try:
@@ -129,7 +132,10 @@ def _terms_of(broker: BrokerContext, commit: Commit) -> Terms | None:
 
 
 def _read_successor(decisions: Decisions, budget: Budget, last: Commit, request: Request) -> Commit | None:
-    """A commit for the same group needs no more waiting than the last one does. Raises ProtocolError."""
+    """Decode the request that follows `last` on its connection, if it commits for the same group; otherwise None.
+
+    A commit for the same group needs no more waiting than the last one does. Raises ProtocolError.
+    """
     commit = read(decisions, budget, request)
     return commit if commit is not None and commit.committer.group_id == last.committer.group_id else None
 

@@ -147,6 +147,9 @@ def _directories_of(produce: Produce) -> frozenset[str]:
 
 
 def _append_apart(broker: BrokerContext, budget: Budget, began_ns: int, admitted: list[Produce]) -> None:
-    """This runs after the handler has returned, so it parks the requests itself."""
+    """Append requests, and park those that have to wait.
+
+    This runs after the handler has returned, so it parks the requests itself.
+    """
     for request, cause in append(broker, budget, began_ns, admitted):
         park_or_fail(request, broker, cause.park)

@@ -66,7 +66,7 @@ def _describe(call: Call[ShareGroupDescribeRequest], group_id: str) -> Described
 
 
 def _member(member_id: str, member: ShareMember, current: CurrentAssignment, names: Mapping[bytes, str]) -> Member:
-    """Topics that do not exist any more are left out of the assignment."""
+    """A member as the response has it. Topics that no longer exist are left out of the assignment."""
     topics = [
         TopicPartitions(topic_id=topic_id, topic_name=names[topic_id], partitions=numbers)
         for topic_id, numbers in by_topic(current.assigned).items()

@@ -89,7 +89,10 @@ def _write_of(
     timeout_ms: int,
     finish: Finish,
 ) -> Write:
-    """The markers of a request share their `places`, and so their writes to the logs."""
+    """The write of one transaction marker to its partitions.
+
+    The markers of a request share their `places`, and so their writes to the logs.
+    """
     kind = ControlType.COMMIT if marker.transaction_result else ControlType.ABORT
     content = EndTxnMarker(kind, marker.coordinator_epoch)
     batch = bytes(build_end_txn_marker(marker.producer_id, marker.producer_epoch, content, broker.clock.wall_ms()))
@@ -125,7 +128,10 @@ def _on_replicated(broker: BrokerContext, writes: Sequence[Write]) -> None:
 
 
 def _is_later(broker: BrokerContext, producer_id: int, tp: TopicPartition, marker_offset: int, offset: int) -> bool:
-    """The append to another partition can outlast the request, its repetition and the transaction."""
+    """Whether the producer's batch at `offset` belongs to a transaction after the marker's.
+
+    The append to another partition can outlast the request, its repetition and the transaction.
+    """
     if offset >= 0:
         return offset > marker_offset
     log = broker.replica_manager.partitions.get_log(tp)

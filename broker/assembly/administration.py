@@ -66,7 +66,7 @@ def start_administration(
 def follow_configs(
     parts: Parts, started: Started, dynamic: DynamicBrokerConfig, credentials: ScramCredentials, dispatcher: Dispatcher
 ) -> ConfigListener:
-    """From now on the broker applies dynamic configs, quotas, delegation tokens and client metrics subscriptions."""
+    """Start applying dynamic configs, quotas, delegation tokens and client metrics subscriptions."""
     context, scheduler = parts.context, parts.scheduler
     reconfiguration = Reconfiguration(parts)
     dynamic.add(reconfiguration.on_broker_change)
@@ -94,7 +94,7 @@ def _listen_for_configs(
     scram_credentials: ScramCredentials,
     quotas: Quotas,
 ) -> ConfigListener:
-    """From now on the broker knows the configs of topics, brokers, users, clients and addresses."""
+    """Start following the configs of topics, brokers, users, clients and addresses."""
 
     def on_user(name: str, overrides: Mapping[str, str]) -> None:
         deleted = scram_credentials.on_user_change(name, overrides)
@@ -121,7 +121,7 @@ def _listen_for_configs(
 
 
 def _listen_for_group_configs(context: BrokerContext, reconfiguration: Reconfiguration) -> ConfigListener | None:
-    """From now on the broker knows the configs of groups; None where it serves none that have any."""
+    """Start following the configs of groups. Returns None if the broker serves no groups that have any."""
     if not (serves_consumer_groups(context.config) or context.has_kafka4()):
         return None
     context.zk.create_recursive(paths.GROUP_CONFIG_CHANGES, fail_if_exists=False)
@@ -162,7 +162,10 @@ class GroupConfigListener:
 
 
 class _LocalAdmin(AdminZkClient):
-    """Also refuses a topic that would share its directories with another, as on macOS's usual file system."""
+    """An `AdminZkClient` that also refuses a topic that would share its directories with another.
+
+    That can happen on a file system that ignores case, such as macOS's usual one.
+    """
 
     def __init__(self, log_dirs: Sequence[str], zk: ZkClient, **options: Any) -> None:
         super().__init__(zk, **options)
@@ -200,7 +203,10 @@ def make_zk_admin(context: BrokerContext) -> AdminZkClient:
 
 
 def _make_topic_admin(context: BrokerContext, scheduler: Scheduler | None = None) -> TopicAdmin:
-    """Needs `context.zk_admin`; the caller shuts it down. With `scheduler`, a creation waits for a deletion."""
+    """Build the broker's `TopicAdmin`.
+
+    Needs `context.zk_admin`; the caller shuts it down. With `scheduler`, a creation waits for a deletion.
+    """
     config = context.config
     if isinstance(context.zk_admin, _LocalAdmin):  # the log directories exist by now
         context.zk_admin.known_case = context.zk_admin.ignores_case()

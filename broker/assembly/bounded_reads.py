@@ -15,7 +15,10 @@ _T = TypeVar("_T")
 
 
 class BoundedReads:
-    """ZooKeeper's client waits without a limit for a connection, so `executor` does the reading. Thread-safe."""
+    """Runs reads on an executor, and waits only a limited time for each.
+
+    ZooKeeper's client waits without a limit for a connection, so `executor` does the reading. Thread-safe.
+    """
 
     def __init__(self, executor: Executor, clock: Clock, wait_ms: int) -> None:
         self._executor = executor
@@ -25,7 +28,10 @@ class BoundedReads:
         self._overdue: set[object] = set()
 
     def result_of(self, read: Callable[[], _T]) -> _T | None:
-        """None if `read` raises or takes too long; at once while an earlier one is overdue."""
+        """Run `read` and return its result.
+
+        None if it raises or takes too long; at once while an earlier one is overdue.
+        """
         results: list[_T | None] = []
 
         def work() -> None:

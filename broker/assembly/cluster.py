@@ -62,7 +62,10 @@ def start_controller_channel(context: BrokerContext, started: Started) -> Contro
 
 
 def keep_producer_ids_new(context: BrokerContext, logs: LogManager) -> None:
-    """Now and in each new session. Call before the controller starts, whose handler registers the broker again."""
+    """Skip the producer ids that may have been used, now and in each new ZooKeeper session.
+
+    Call before the controller starts, whose handler registers the broker again.
+    """
 
     def skip() -> None:
         skip_used_ids(context.zk, context.broker_id, logs.all_logs(), context.clock, context.chance)
@@ -96,7 +99,7 @@ def make_controller(
     watch: FeatureListener,
     is_candidate: Callable[[], bool],
 ) -> Controller:
-    """The caller starts and stops the controller."""
+    """Build this broker's controller. The caller starts and stops it."""
     config, clock = context.config, context.clock
     connect = broker_connector(settings, clock, context.peer_security.to_controller)
     timeout_ms = config["zookeeper.connection.timeout.ms"] or config["zookeeper.session.timeout.ms"]
@@ -184,7 +187,7 @@ def apply_features(
 def watch_isolation(
     context: BrokerContext, session: KazooSession, server: SocketServer, health: Health, started: Started
 ) -> None:
-    """Call it before the server starts."""
+    """Start detecting that this broker is cut off, if that is enabled. Call it before the server starts."""
     manager, isolation = context.replica_manager, context.isolation
     context.metrics.gauge("kafka.server", "ReplicaManager", "Isolated", lambda: float(isolation.is_isolated))
     if not context.config.get_bool("odradek.isolation.detection.enable"):

@@ -70,7 +70,7 @@ class Parts(Protocol):
 
 
 def make_console(parts: Parts) -> Console:
-    """The broker need not serve yet. Raises `ConfigError` for keys that make no sense."""
+    """Build the console of a broker, which need not serve yet. Raises `ConfigError` for invalid settings."""
     config, context = parts.config, parts.context
     hosts = [config.get_str("odradek.http.host"), *config["odradek.console.hosts"]]
     try:

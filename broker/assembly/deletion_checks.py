@@ -91,7 +91,10 @@ class DeletionCheck:
         return _CONFIRMED
 
     def _reload_soon(self, entities: list[str]) -> None:
-        """On another thread: applying a config can wait for the cleaner, which may be waiting for this check."""
+        """Apply the configs of these entities again, on the scheduler.
+
+        Applying a config can wait for the cleaner, which may be waiting for this check.
+        """
 
         def reload(entity_path: str) -> None:
             try:

@@ -36,7 +36,10 @@ _FIELDS = {"TotalBytes": "f_blocks", "UsableBytes": "f_bavail"}
 
 
 def keep_reserves(context: BrokerContext, scheduler: Scheduler, health: Health) -> None:
-    """Call before the server starts. The log manager stops the samples."""
+    """Start keeping a reserve of free space in each log directory, with its gauges and health warning.
+
+    Call before the server starts. The log manager stops the samples.
+    """
     manager, config = context.replica_manager, context.config
     logs, disks, reserves = manager.log_manager, manager.disks, manager.disks.reserves
     for path in logs.log_dirs:
@@ -96,7 +99,10 @@ def _reserve(reserves: Reserves, path: str) -> float:
 
 
 def report_space(context: BrokerContext, started: Started, log_dirs: Iterable[str]) -> None:
-    """`LogDir.space` would count the scrape as a waiting client, for whose sake a directory can be stalled."""
+    """Register the gauges of each log directory's space, which read the disk on threads of their own.
+
+    `LogDir.space` would count the scrape as a waiting client, for whose sake a directory can be stalled.
+    """
     for path in log_dirs:
         reads = BoundedReads(ThreadExecutor("log-dir-space"), context.clock, _WAIT_MS)
         started.add("space gauges", reads.shutdown)
@@ -119,7 +125,10 @@ def _space(path: str) -> fs.statvfs_result | None:
 
 
 def watch_disks(context: BrokerContext, scheduler: Scheduler, server: SocketServer, health: Health) -> None:
-    """Call before the server starts. The log manager stops the watch."""
+    """Register the gauges of the log directories, and start watching them for stalls if that is enabled.
+
+    Call before the server starts. The log manager stops the watch.
+    """
     manager = context.replica_manager
     disks, parking = manager.disks, context.parking
     add_gauges(context.metrics, [disks[path] for path in manager.log_manager.log_dirs])

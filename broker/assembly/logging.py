@@ -46,7 +46,10 @@ def start_logging(config: KafkaConfig, config_file: Path | None, level: str | No
 
 
 def _start_stderr(shape: logging.Formatter, level: int) -> None:
-    """With files only what ends the broker is written there: whoever started it looks there first."""
+    """Send log lines of `level` and above to standard error.
+
+    With files only what ends the broker is written there: whoever started it looks there first.
+    """
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(shape)
     handler.setLevel(level)

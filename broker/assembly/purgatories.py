@@ -15,13 +15,13 @@ from odradek.timer.timer import SystemTimer
 
 
 def start_purgatory(broker: BrokerContext, name: str, **options: Any) -> Purgatory[DelayedOperation]:
-    """It has its own timer and reaper thread. The caller shuts it down."""
+    """Start a purgatory with its own timer and reaper thread. The caller shuts it down."""
     timer = SystemTimer(name, broker.clock, workers=broker.workers)
     return Purgatory(name, timer, broker_id=broker.broker_id, metrics=broker.metrics, workers=broker.workers, **options)
 
 
 def start_parking(context: BrokerContext, started: Started) -> None:
-    """This needs the coordinators."""
+    """Open the broker's parking, and connect its holds to the coordinators, which must exist already."""
     holds, purgatory = context.holds, start_purgatory(context, "Hold")
     started.add("held requests", purgatory.shutdown)
     context.parking.open(purgatory)

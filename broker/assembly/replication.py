@@ -67,7 +67,7 @@ def make_replica_manager(
     wrap: SocketWrapper | None = None,
     rebuilds: Rebuilds | None = None,
 ) -> ReplicaManager:
-    """`wrap` secures the connections to leaders."""
+    """Build the replica manager of a broker. `wrap` secures the connections to leaders."""
     delayed = _make_purgatories(config, clock, metrics, workers)
     alter_partition: AlterPartitionSender
     if config.version.uses_alter_partition:
@@ -143,7 +143,7 @@ def _directory_number(logs: LogManager, tp: TopicPartition) -> int:
 
 
 def _connect_replicas(manager: ReplicaManager, peers: Peers, scheduler: Scheduler, workers: Workers) -> None:
-    """Compaction, repairs and the deletion of leftovers ask the other replicas."""
+    """Let compaction, repairs and the deletion of leftovers ask the other replicas through `peers`."""
     repairs, env = Repairs(manager.partitions, peers, manager.clock, workers), manager.log_manager.env
     manager.peers, manager.repairs = peers, repairs
     manager.leftovers = Leftovers(

@@ -109,7 +109,10 @@ def _make_sasl(context: BrokerContext, scheduler: Scheduler, credentials: ScramC
 
 
 def _jwks_context(url: str, config: Levels, listener: str) -> CurrentContext | None:
-    """From the `ssl.*` options of the listener's login module."""
+    """The TLS context for fetching signing keys, from the `ssl.*` options of the listener's login module.
+
+    None for a `file:` URL.
+    """
     if url.startswith("file:"):
         return None
     options = JaasSources(config).options(listener, oauthbearer.NAME)
@@ -120,7 +123,10 @@ def _jwks_context(url: str, config: Levels, listener: str) -> CurrentContext | N
 
 
 def make_tokens(context: BrokerContext, scheduler: Scheduler) -> TokenManager | None:
-    """None without the key: nobody gets a token then, and none is taken."""
+    """Build the manager of delegation tokens, and schedule their expiry.
+
+    None without the secret key: nobody gets a token then, and none is taken.
+    """
     config = context.config
     secret = config["delegation.token.secret.key"] or config["delegation.token.master.key"]
     if not secret:
@@ -146,7 +152,10 @@ def make_tokens(context: BrokerContext, scheduler: Scheduler) -> TokenManager | 
 
 
 def expire_tokens_on_election(context: BrokerContext, tokens: TokenManager, scheduler: Scheduler) -> None:
-    """A new controller removes expired tokens without waiting for the check interval. Call once tokens are loaded."""
+    """Have a new controller remove expired tokens without waiting for the check interval.
+
+    Call it once the tokens are loaded.
+    """
     was_controller = False
 
     def check() -> None:
@@ -159,7 +168,7 @@ def expire_tokens_on_election(context: BrokerContext, tokens: TokenManager, sche
 
 
 def listen_for_tokens(context: BrokerContext, tokens: TokenManager) -> ChangeListener:
-    """From now on the broker knows every token. It listens before it loads, so that nothing is missed."""
+    """Load the delegation tokens, and follow their changes. It listens before it loads, so that nothing is missed."""
     context.zk.create_token_paths()
     listener = ChangeListener(
         context.zk,

@@ -114,7 +114,7 @@ def ip_overrides(config: KafkaConfig) -> dict[str, int]:
 
 
 def listener_config(config: KafkaConfig, endpoint: Endpoint, security: ListenerSecurity) -> ListenerConfig:
-    """Raises `ConfigError` for a listener whose security cannot be had."""
+    """The socket server's settings for one listener. Raises `ConfigError` if its security cannot be had."""
     limits = listener_limits(config)[endpoint.listener_name]
     return ListenerConfig(
         endpoint.listener_name,

@@ -67,13 +67,16 @@ def make_log_manager(
 
 
 def stop_log_manager(config: KafkaConfig, logs: LogManager) -> None:
-    """A number of threads that the operator has set, in the file or dynamically, is not exceeded."""
+    """Shut the logs down.
+
+    A number of threads that the operator has set, in the file or dynamically, is not exceeded.
+    """
     given = config.originals | config.dynamic_default | config.dynamic_broker
     logs.shutdown(adds_threads="num.recovery.threads.per.data.dir" not in given)
 
 
 def check_deletions(context: BrokerContext, scheduler: Scheduler, logs: LogManager, started: Started) -> DeletionCheck:
-    """From now on the logs delete no records without ZooKeeper's confirmation. Call before they are loaded."""
+    """Make the logs get ZooKeeper's confirmation before they delete records. Call before they are loaded."""
     executor = ThreadExecutor("deletion-check", workers=context.workers)
     check = DeletionCheck(context.zk, context.config, executor, scheduler, context.clock)
     started.add("deletion check", check.shutdown)

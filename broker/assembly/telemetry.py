@@ -20,7 +20,7 @@ _EXPIRY_CHECK_MS = 10_000
 
 
 def make_telemetry(context: BrokerContext) -> ClientTelemetry | None:
-    """None where it is not enabled."""
+    """Build the broker's client telemetry; None if it is not enabled."""
     config = context.config
     if not is_enabled(config):
         return None
@@ -37,7 +37,7 @@ def make_telemetry(context: BrokerContext) -> ClientTelemetry | None:
 def listen_for_subscriptions(
     context: BrokerContext, telemetry: ClientTelemetry, scheduler: Scheduler
 ) -> ConfigListener:
-    """From now on the broker knows every subscription, and forgets who is gone."""
+    """Start following the client metrics subscriptions, and expiring the clients that are gone."""
     context.zk.create_recursive(paths.CLIENT_METRICS_CONFIG_CHANGES, fail_if_exists=False)
     listener = ConfigListener(
         context.zk,
@@ -53,7 +53,10 @@ def listen_for_subscriptions(
 
 
 def expire_subscription_changes(context: BrokerContext, scheduler: Scheduler) -> None:
-    """With the `kafka4` feature, subscriptions can change although no broker listens and removes the notifications."""
+    """Schedule the removal of old notifications of subscription changes.
+
+    With the `kafka4` feature, subscriptions can change although no broker listens and removes the notifications.
+    """
     path, prefix = paths.CLIENT_METRICS_CONFIG_CHANGES, paths.CONFIG_CHANGE_PREFIX
     notifications = ChangeListener(context.zk, path, prefix, lambda _: None, context.clock, context.workers)
 

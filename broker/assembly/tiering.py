@@ -50,7 +50,10 @@ _STOP_MS = 1_000
 
 
 def open_tiering(context: BrokerContext, scheduler: Scheduler, started: Started, store: Store | None = None) -> Tiering:
-    """`store` takes the place of the configured one. Raises `ConfigError`, but not for a store that is down."""
+    """Open and probe the remote store, and return the broker's `Tiering`.
+
+    `store` takes the place of the configured one. Raises `ConfigError`, but not for a store that is down.
+    """
     name = f"{context.cluster_id}-{context.broker_id}"
     probed = BrokerStore(_configured(context.config) if store is None else store, name, context.clock)
     started.add("remote store", probed.close)
@@ -73,7 +76,7 @@ def _start_rebuilds(context: BrokerContext, tiering: Tiering, started: Started) 
         context.replica_manager.metrics.mark(topic, meter)
 
     def stop() -> None:
-        """Does not wait: the workers only read, and the fetchers have stopped."""
+        """Ask the workers to stop, without waiting: they only read, and the fetchers have stopped."""
         for worker in pool.workers:
             worker.request_stop()
 
@@ -84,7 +87,10 @@ def _start_rebuilds(context: BrokerContext, tiering: Tiering, started: Started) 
 
 
 def _configured(config: KafkaConfig) -> Store:
-    """Unknown options are refused: with a misspelled `endpoint`, the records would go to Amazon S3."""
+    """Open the remote store that the configuration names.
+
+    Unknown options are refused: with a misspelled `endpoint`, the records would go to Amazon S3.
+    """
     names = {*_OPTIONS, *(name for name in config.originals if name.startswith(f"{SETTING}."))}
     given = {name.removeprefix(f"{SETTING}."): config.originals.get(name, "") for name in names}
     placeholders = {name: text for name, text in config.unresolved.items() if name in names or is_provider_key(name)}
@@ -97,13 +103,16 @@ def _configured(config: KafkaConfig) -> Store:
 def start_tiering(
     context: BrokerContext, tiering: Tiering, scheduler: Scheduler, started: Started, health: Health
 ) -> None:
-    """Called when the replica manager and the controller exist, before the first request is served."""
+    """Start the remote reads and the background tasks of tiered storage.
+
+    Called when the replica manager and the controller exist, before the first request is served.
+    """
     start_remote_reads(context, tiering, scheduler, started)
     start_remote_tasks(context, tiering, started, health)
 
 
 def start_remote_reads(context: BrokerContext, tiering: Tiering, scheduler: Scheduler, started: Started) -> None:
-    """Call it before the broker takes requests."""
+    """Start the threads that read from the remote store. Call it before the broker takes requests."""
     clock, manager, workers = context.clock, context.replica_manager, context.workers
     executor = ThreadExecutor("remote-log-reader", tiering.settings.reader_threads, workers)
     purgatory = start_purgatory(context, "RemoteListOffsets")

@@ -47,7 +47,9 @@ class _Item:
 
 
 class ControllerChannel:
-    """`send` never blocks; callbacks run on the channel's thread.
+    """Sends this broker's requests to the active controller, one at a time.
+
+    `send` never blocks; callbacks run on the channel's thread.
 
     At most `capacity` requests wait; more are a fault of this program, for each sender has at most one outstanding.
     """

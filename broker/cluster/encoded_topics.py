@@ -15,7 +15,10 @@ class _Alone(Message, versions=(0, MetadataResponse.MAX_VERSION), flexible=Metad
 
 
 class KeptTopic(NamedTuple):
-    """Responses share `topic`, so nobody may change it. `source` is the snapshot's dict of the topic's partitions."""
+    """A topic of a Metadata response, with its encoding.
+
+    Responses share `topic`, so nobody may change it. `source` is the snapshot's dict of the topic's partitions.
+    """
 
     source: object
     topic: MetadataResponseTopic
@@ -29,7 +32,10 @@ def keep(source: object, topic: MetadataResponseTopic, version: int) -> KeptTopi
 
 
 class EncodedTopics:
-    """Lock-free: each step is one operation on a dict, and a thread that loses a race only encodes a topic again."""
+    """The cache of encoded topics for Metadata responses.
+
+    Lock-free: each step is one operation on a dict, and a thread that loses a race only encodes a topic again.
+    """
 
     def __init__(self) -> None:
         self._views: dict[tuple[str, int], tuple[Mapping[int, object], int, dict[str, KeptTopic]]] = {}

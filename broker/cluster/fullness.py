@@ -19,7 +19,10 @@ _UNKNOWN: Final = -1
 
 
 class Fullness:
-    """Thread-safe. A broker that always has room writes nothing."""
+    """Keeps ZooKeeper told whether all of this broker's disks are full.
+
+    Thread-safe. A broker that always has room writes nothing.
+    """
 
     def __init__(self, zk: ZnodeAccess, broker: int, scheduler: Scheduler, is_full: Callable[[], bool]) -> None:
         self._zk = zk
@@ -32,7 +35,10 @@ class Fullness:
         """The session that has the znode."""
 
     def update(self, delay_ms: int = 0) -> None:
-        """Call it after a change, and again and again while the disks are full. It does not wait."""
+        """Schedule a write to ZooKeeper if its record of this broker's fullness is out of date.
+
+        Call it after a change, and again and again while the disks are full. It does not wait.
+        """
         with self._lock:
             if self._is_writing or self._owner == self._wanted_owner():
                 return

@@ -19,7 +19,10 @@ _MAX_HOSTS = 1_000
 
 
 class LoopbackHint:
-    """Logs once. Lock-free: a race only examines a host twice, and one `pop` decides who logs."""
+    """Warns once that a client on another host is sent to a loopback address.
+
+    Lock-free: a race only examines a host twice, and one `pop` decides who logs.
+    """
 
     def __init__(self, config: KafkaConfig, is_elsewhere: Callable[[str], bool] = is_other_host) -> None:
         self._config = config
@@ -28,7 +31,10 @@ class LoopbackHint:
         self._unsaid = {"hint": True}
 
     def consider(self, connection: ConnectionInfo) -> None:
-        """Call for a client that asks for the brokers' addresses. After `_MAX_HOSTS` hosts, no more are examined."""
+        """Log the warning if this client is on another host, and its listener advertises a loopback address.
+
+        Call for a client that asks for the brokers' addresses. After `_MAX_HOSTS` hosts, no more are examined.
+        """
         listener, host = client = connection.listener_name, connection.client_host
         if client in self._examined or len(self._examined) >= _MAX_HOSTS or not self._unsaid:
             return

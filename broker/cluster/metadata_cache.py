@@ -31,7 +31,9 @@ _PROTOCOL_NAMES = {0: "PLAINTEXT", 1: "SSL", 2: "SASL_PLAINTEXT", 3: "SASL_SSL"}
 
 
 class TiedConnections:
-    """Thread-safe. No method waits for the network.
+    """Connections to other brokers that are closed when the metadata says that they are no longer wanted.
+
+    Thread-safe. No method waits for the network.
 
     A lost machine resets no connection. Without this, a request would wait for its timeout before it went to the
     successor.

@@ -39,7 +39,10 @@ class MissedDeletions:
         self._epochs: tuple[int, int] | None = None
 
     def before_update(self, controller_epoch: int, broker_epoch: int) -> None:
-        """Call this for each UpdateMetadata request, in their order, before the cache applies it."""
+        """Schedule a comparison with ZooKeeper if the controller epoch or the broker epoch has changed.
+
+        Call this for each UpdateMetadata request, in their order, before the cache applies it.
+        """
         previous, self._epochs = self._epochs, (controller_epoch, broker_epoch)
         if previous not in (None, self._epochs):
             self._schedule(self._epochs, self._cache.snapshot.topics, 0)
@@ -61,7 +64,10 @@ class MissedDeletions:
                 listener(deleted)
 
     def _existing(self, controller_epoch: int) -> set[str] | None:
-        """None if ZooKeeper fails, or if this broker's server lags and so may lack topics that exist."""
+        """The names of the topics in ZooKeeper.
+
+        None if ZooKeeper fails, or if this broker's server lags and so may lack topics that exist.
+        """
         try:
             stored = self._zk.controller_epoch()
             return None if stored is None or stored[0] < controller_epoch else self._zk.topic_names()

@@ -91,7 +91,7 @@ def register_when_free(
 
 
 def generated_id(config: KafkaConfig, zk: ZkClient) -> int:
-    """Raises `ConfigError` if no id is left."""
+    """Get a new broker id from ZooKeeper. Raises `ConfigError` if no id is left."""
     broker_id = zk.generate_broker_id(config.get_int("reserved.broker.max.id"))
     if broker_id > MAX_BROKER_ID:
         raise ConfigError(
@@ -101,7 +101,7 @@ def generated_id(config: KafkaConfig, zk: ZkClient) -> int:
 
 
 def checked_id(stored: int, log_dirs: Iterable[str]) -> int:
-    """Raises `ConfigError` if an earlier release has stored an id that cannot be used."""
+    """Return the stored broker id. Raises `ConfigError` if an earlier release has stored one that cannot be used."""
     if stored > MAX_BROKER_ID:
         raise ConfigError(
             f"the stored broker id {stored} is above {MAX_BROKER_ID}; move meta.properties out of "

@@ -64,7 +64,10 @@ class StoredTopics:
         self._on_complete = on_complete
 
     def load(self) -> None:
-        """Call this after the broker has registered and before it serves requests. Raises `ZkError`."""
+        """Read all topics from ZooKeeper into the cache, as provisional ones.
+
+        Call this after the broker has registered and before it serves requests. Raises `ZkError`.
+        """
         self._cache.add_provisional(read_topics(self._zk, self._zk.topic_names()))
         self._schedule()
 

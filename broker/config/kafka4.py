@@ -20,7 +20,7 @@ KAFKA4_DEFAULTS = {PROTOCOLS: "classic,consumer", MIGRATION_POLICY: "bidirection
 
 
 def never() -> bool:
-    """In place of `has_kafka4` where there is no cluster to ask."""
+    """Return False. It stands in for `has_kafka4` where there is no cluster to ask."""
     return False
 
 

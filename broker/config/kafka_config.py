@@ -168,8 +168,11 @@ class KafkaConfig:
         return new
 
     def resolve_listeners(self) -> None:
-        """What follows from the keys of listeners. A broker asks once more when it has read the dynamic values, before
-        it binds its sockets. Raises `ConfigError`."""
+        """Derive the endpoints, and the inter-broker and control-plane listeners, from the keys of listeners.
+
+        A broker calls it once more when it has read the dynamic values, before it binds its sockets. Raises
+        `ConfigError`.
+        """
         self.protocol_map = parse_protocol_map(self["listener.security.protocol.map"])
         self.listeners: list[Endpoint] = parse_endpoints(
             "listeners", self["listeners"], self.protocol_map, unique_ports=True
@@ -223,7 +226,7 @@ class KafkaConfig:
 
 
 def read_properties(path: str | Path | None, overrides: Mapping[str, str] | None = None) -> dict[str, str]:
-    """Of a file, as texts; `overrides` win. Raises `ConfigError`."""
+    """Read a properties file as texts; `overrides` win. Raises `ConfigError`."""
     try:
         properties = parse_properties(read_text(path, PROPERTIES)) if path else {}
     except ValueError as error:
@@ -232,7 +235,10 @@ def read_properties(path: str | Path | None, overrides: Mapping[str, str] | None
 
 
 def _resolved(properties: Mapping[str, str]) -> dict[str, str]:
-    """Checks each value that a provider supplied, because the usual error would print it."""
+    """The properties with their placeholders resolved.
+
+    It checks each value that a provider supplied, because the usual error would print it.
+    """
     try:
         resolved = resolve(properties, parse_properties)
     except ValueError as error:

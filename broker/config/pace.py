@@ -15,7 +15,10 @@ _KEYS = {
 
 
 class Pace(NamedTuple):
-    """`interval_ms` is None unless the broker or the group sets it."""
+    """How often a group's assignment is computed, and whether in the background.
+
+    `interval_ms` is None unless the broker or the group sets it.
+    """
 
     interval_ms: int | None = None
     is_offloaded: bool = True
@@ -26,6 +29,6 @@ class Pace(NamedTuple):
         return cls().overridden(group_type, given)
 
     def overridden(self, group_type: str, values: Mapping[str, Any]) -> Pace:
-        """`values` has group configs, parsed."""
+        """This pace with a group's own settings, from its parsed configs `values`."""
         interval, offload = _KEYS[group_type]
         return Pace(values.get(interval, self.interval_ms), values.get(offload, self.is_offloaded))

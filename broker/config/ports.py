@@ -14,7 +14,7 @@ _ADDRESS = re.compile(r"(://[^,]*:)([0-9]{1,9})(?=\s*(?:,|$))")
 
 
 def shifted_port(port: int, offset: int) -> int:
-    """Port 0 stays, and so gives every process a free port. Raises `ConfigError`."""
+    """The port plus the offset. Port 0 stays, and so gives every process a free port. Raises `ConfigError`."""
     shifted = port + offset if port > 0 else port
     if shifted > _MAX_PORT:
         raise ConfigError(f"a process would need port {shifted}, which is above {_MAX_PORT}; lower the port or {STEP}")

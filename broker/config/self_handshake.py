@@ -34,7 +34,10 @@ class _Failure(NamedTuple):
 
 
 def client_auth(values: ListenerValues, security_protocol: str) -> str:
-    """With SASL a certificate is asked for only where that is said for this very listener (KIP-684)."""
+    """The `ssl.client.auth` that holds on a listener.
+
+    With SASL a certificate is asked for only where that is said for this very listener (KIP-684).
+    """
     key = "ssl.client.auth"
     return "none" if security_protocol == "SASL_SSL" and not values.is_own(key) else str(values[key] or "none")
 

@@ -72,7 +72,10 @@ class ShareGroupSettings:
         )
 
     def _value(self, group_id: str, name: str, text: str | None) -> Any:
-        """An override that is outside this broker's bounds counts as the nearest bound."""
+        """The typed value of a group's config: its override if that is valid, or else the default.
+
+        An override that is outside this broker's bounds counts as the nearest bound.
+        """
         key = ALL_GROUP_KEYS[name]
         if text is not None:
             try:

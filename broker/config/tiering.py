@@ -80,7 +80,7 @@ def refuse_internal(topic: str, overrides: Mapping[str, str]) -> None:
 
 
 def refuse_start(tiered_topics: Iterable[str]) -> None:
-    """For a broker with tiered storage off. Raises `ConfigError` if there is such a topic."""
+    """Raise `ConfigError` if there is a tiered topic. It is for a broker that starts with tiered storage off."""
     if topics := sorted(tiered_topics):
         raise ConfigError(
             "You have to delete all topics with the property remote.storage.enable=true before disabling tiered "
@@ -90,7 +90,7 @@ def refuse_start(tiered_topics: Iterable[str]) -> None:
 
 
 def report_missing_store(topic: str, overrides: Mapping[str, str]) -> None:
-    """For a broker with tiered storage off, which learns of a topic's overrides while it runs."""
+    """Log an error if a topic is tiered. It is for a running broker with tiered storage off."""
     if is_tiered(overrides):
         logger.error(
             "topic %s is tiered, but this broker has no remote store: its replicas here upload nothing, apply no "

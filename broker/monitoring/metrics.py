@@ -269,6 +269,9 @@ class MetricsRegistry:
 
 
 def _name(group: str, type_: str, name: str, tags: dict[str, str]) -> MetricName:
-    """A tag that has the name of a parameter is passed with a trailing underscore: `group_`."""
+    """The full name of a metric.
+
+    A tag that has the name of a parameter is passed with a trailing underscore: `group_`.
+    """
     shown = tuple((key.removesuffix("_").replace("_", "-"), value) for key, value in tags.items())
     return MetricName(group, type_, name, shown)

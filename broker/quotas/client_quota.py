@@ -38,7 +38,10 @@ class _Use:
 
 
 class ClientQuota:
-    """Thread-safe. Users and client ids are named as in ZooKeeper."""
+    """Measures clients' use against one kind of quota, and computes their delays.
+
+    Thread-safe. Users and client ids are named as in ZooKeeper.
+    """
 
     def __init__(
         self,
@@ -52,8 +55,11 @@ class ClientQuota:
         longest_ms: int | None = None,
         limits: Limits | None = None,
     ) -> None:
-        """`kind` and `metric` as in Kafka's metrics; `tokens`: a bucket decides, not the rate; `longest_ms` bounds a
-        delay."""
+        """Create the quota of one kind.
+
+        `kind` and `metric` as in Kafka's metrics; `tokens`: a bucket decides, not the rate; `longest_ms` bounds a
+        delay.
+        """
         self.limits = limits or Limits()
         self.is_active = limits is not None
         """From the first quota on until the broker ends, as in Kafka; from the start where others decide on limits."""
@@ -68,7 +74,7 @@ class ClientQuota:
         self._uses: dict[Key, _Use] = {}
 
     def set_limit(self, user: str | None, client_id: str | None, limit: float | None) -> None:
-        """A quota as it is from now on; None removes it."""
+        """Set a quota from now on; None removes it."""
         with self._lock:
             if self.limits.set(user, client_id, limit):
                 self.is_active = self.is_active or limit is not None
@@ -97,7 +103,7 @@ class ClientQuota:
             return 0 if use is None else self._delay(use, now)
 
     def take_back(self, user: str, client_id: str, value: float) -> None:
-        """What was counted has not been used after all."""
+        """Subtract a value that was counted but has not been used after all."""
         now = self._clock.monotonic_ms()
         with self._lock:
             use = self._use(user, client_id, now)
@@ -105,7 +111,7 @@ class ClientQuota:
                 use.rate.record(-value, now)
 
     def note_throttled(self, user: str, client_id: str, delay_ms: int) -> None:
-        """A client is made to wait because of this quota."""
+        """Record the delay of a client that this quota makes wait."""
         now = self._clock.monotonic_ms()
         with self._lock:
             use = self._use(user, client_id, now)

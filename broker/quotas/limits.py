@@ -57,7 +57,10 @@ class Limits:
             return share
 
     def _find(self, user: str, client_id: str) -> Share | None:
-        """The user decides first, then the client id: its own name goes before the default, and that before any."""
+        """The most specific quota that is set for a user and a client id.
+
+        The user decides first, then the client id: its own name goes before the default, and that before any.
+        """
         limits = self._limits
         for quota_user, quota_client in product((user, DEFAULT, None), (client_id, DEFAULT, None)):
             limit = limits.get((quota_user, quota_client))

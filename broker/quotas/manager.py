@@ -79,16 +79,16 @@ class Quotas:
             close()
 
     def on_user(self, name: str, overrides: Mapping[str, str]) -> None:
-        """All overrides of `U` or of `U/clients/C`."""
+        """Apply all overrides of a user, named `U`, or of its client id, named `U/clients/C`."""
         user, _, client_id = name.partition(f"/{paths.CLIENT_CONFIG}/")
         self._set(user, client_id or None, overrides)
 
     def on_client(self, name: str, overrides: Mapping[str, str]) -> None:
-        """All overrides of a client id."""
+        """Apply all overrides of a client id."""
         self._set(None, name, overrides)
 
     def on_ip(self, name: str, overrides: Mapping[str, str]) -> None:
-        """All overrides of an address, or of a name that has one."""
+        """Apply all overrides of an address, or of a name that has one."""
         rate = _number(overrides, CONNECTION_RATE)
         if name == DEFAULT:
             self._set_ip_rate(None, rate)
@@ -109,7 +109,7 @@ class Quotas:
 
 
 def _address_of(name: str) -> str:
-    """As sockets have it: an address may be written in many ways, and a name may stand for one."""
+    """Resolve a name or an address to the form that sockets have, since an address may be written in many ways."""
     try:
         return str(ipv4_first(socket.getaddrinfo(name, None, type=socket.SOCK_STREAM))[0][4][0])
     except (OSError, UnicodeError) as error:

@@ -79,8 +79,11 @@ class QuotaRate:
         return elapsed + max(0, self._window.samples - 1 - elapsed // size) * size
 
     def _expire(self, now_ms: float) -> None:
-        """A sample counts until the window has passed since the last thing in it, so there may be one more than
-        `quota.window.num`: forgotten as a whole by its beginning, a burst would be followed by a gap."""
+        """Drop the samples that have left the window.
+
+        A sample counts until the window has passed since the last thing in it, so there may be one more than
+        `quota.window.num`: forgotten as a whole by its beginning, a burst would be followed by a gap.
+        """
         limit = now_ms - self._window.samples * self._window.size_ms
         while self._samples and self._samples[0][3] <= limit:
             self._samples.popleft()

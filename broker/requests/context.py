@@ -66,11 +66,14 @@ class CoordinatorHooks(Protocol):
     """A coordinator whose state lives in the partitions of an internal topic."""
 
     def on_election(self, partition: int, leader_epoch: int) -> None:
-        """This broker leads the partition from now on. Must not block: the replica state change lock is held."""
+        """Note that this broker leads the partition from now on.
+
+        Must not block: the replica state change lock is held.
+        """
         ...
 
     def on_resignation(self, partition: int, leader_epoch: int | None) -> None:
-        """This broker does not lead the partition any more; `None` means whatever the epoch. Must not block."""
+        """Note that this broker no longer leads the partition; `None` means whatever the epoch. Must not block."""
         ...
 
 
@@ -169,7 +172,7 @@ class BrokerContext:
         return self.features.has_kafka4
 
     def has_tiering(self) -> bool:
-        """The same for the `tiered-storage` feature."""
+        """Whether the `tiered-storage` feature is enabled now; for parts that are handed a function."""
         return TIERED_STORAGE in self.features.levels
 
     def topic_purgatory_check(self, topics: set[str]) -> None:

@@ -49,7 +49,7 @@ RunConversion = Callable[[Job, Failed], bool]
 
 
 def run_at_once(job: Job, failed: Failed) -> bool:
-    """For a broker without a process for conversions: done here."""
+    """Run a conversion job on this thread, for a broker without a process for conversions."""
     try:
         job(convert_here)
     except Exception as error:
@@ -59,7 +59,10 @@ def run_at_once(job: Job, failed: Failed) -> bool:
 
 
 class Conversion(NamedTuple):
-    """A request is parked while the job runs, and is then dispatched again. If the job fails, its connection closes."""
+    """A request's wait for a conversion job.
+
+    A request is parked while the job runs, and is then dispatched again. If the job fails, its connection closes.
+    """
 
     parking: Parking
     run: RunConversion
@@ -85,8 +88,11 @@ class Conversion(NamedTuple):
 
 
 class ConversionQueue:
-    """`run` is called by any thread. Thread and process begin with the first job; the process ends when there has been
-    none for some minutes."""
+    """Runs conversion jobs one at a time, with a thread and a process of its own.
+
+    `run` is called by any thread. Thread and process begin with the first job; the process ends when there has been
+    none for some minutes.
+    """
 
     def __init__(
         self,
@@ -111,7 +117,7 @@ class ConversionQueue:
 
     @property
     def pid(self) -> int | None:
-        """Of the process, if it runs."""
+        """The id of the conversion process, if it runs."""
         return self._process.pid
 
     def run(self, job: Job, failed: Failed) -> bool:
@@ -126,7 +132,10 @@ class ConversionQueue:
         return True
 
     def wait(self, parking: Parking, request: Request, job: Job) -> Conversion | None:
-        """None if there is no room. If that is gone by the time of `park`, the request returns without the job."""
+        """A wait that parks the request while `job` runs; None if there is no room.
+
+        If the room is gone by the time of `park`, the request returns without the job.
+        """
         has_room = not self._stopped and len(self._jobs) < self._limit and parking.has_room(request, Cause.CONVERSION)
         return Conversion(parking, self.run, job) if has_room else None
 
@@ -173,7 +182,10 @@ class ConversionQueue:
         )
 
     def up_convert(self, sent: Buffer, config: LogConfig) -> UpConverted | None:
-        """For a job of this queue: an old producer's messages as one batch. None leaves the work to their append."""
+        """Convert an old producer's messages to one batch, within a job of this queue.
+
+        None leaves that to their append.
+        """
         return self._by_process(lambda: self._process.up_convert(sent, config, self._clock.wall_ms()), lambda: None)
 
     def _by_process(self, work: Callable[[], T], otherwise: Callable[[], T]) -> T:

@@ -109,7 +109,10 @@ class Dispatcher:
         return costly
 
     def _call_of(self, request: Request, handler: ApiHandler) -> Call[Any] | None:
-        """None for a malformed request, which is refused. The body of a version from the future cannot be read."""
+        """Decode a request into a call. A malformed request is refused, and the result is None.
+
+        The body of a version that is not known here is not decoded.
+        """
         try:
             message = request.message if 0 <= request.header.api_version <= handler.max_version else None
         except ProtocolError as error:

@@ -52,7 +52,7 @@ class CachedSession(Protocol):
     cached_size: int
 
     def close(self) -> None:
-        """It has left the cache."""
+        """Release a session that has left the cache."""
 
 
 S = TypeVar("S", bound=CachedSession)
@@ -130,7 +130,7 @@ class SessionCache(Generic[S]):
         session.close()
 
     def note_use(self, session: S, size: int) -> None:
-        """It has `size` partitions now."""
+        """Record that a session was used now, and has `size` partitions."""
         session.last_used_ms = self._clock.monotonic_ms()
         if size != session.cached_size:
             shard = self._by_range[session.id // self._width]
@@ -163,7 +163,10 @@ class SessionCache(Generic[S]):
 
 
 class Bounds:
-    """Sessions have the slots of their cache. The readers of connections share `MAX_SUBSCRIPTIONS`."""
+    """The bounds on what fetch readers keep between requests.
+
+    Sessions have the slots of their cache. The readers of connections share `MAX_SUBSCRIPTIONS`.
+    """
 
     def __init__(self, sessions: SessionCache[Any]) -> None:
         self.sessions = sessions
@@ -172,7 +175,10 @@ class Bounds:
         self._lock = threading.Lock()
 
     def resize(self, reader: object, size: int) -> bool:
-        """A connection's reader wants to keep this many. Returns False, and changes nothing, if there is no room."""
+        """Let a connection's reader keep `size` subscriptions.
+
+        Returns False, and changes nothing, if there is no room.
+        """
         with self._lock:
             growth = size - self._sizes.get(reader, 0)
             if growth > 0 and self.subscriptions + growth > MAX_SUBSCRIPTIONS:

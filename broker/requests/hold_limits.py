@@ -55,7 +55,10 @@ class DeletedTopics:
         """By the hash of a deletion and a client, the time at which `refuse_if_unaware` last refused it."""
 
     def note(self, clock: Clock, old: MetadataSnapshot, new: MetadataSnapshot) -> None:
-        """Call this before any request can see `new`."""
+        """Record the topics that `new` no longer has, and forget those that are back.
+
+        Call this before any request can see `new`.
+        """
         times = self._times_ns
         for topic in _only_in(new, old):
             times.pop(topic, None)
@@ -133,7 +136,10 @@ class _Suspension(NamedTuple):
 
 
 class Holds:
-    """It is thread-safe, and holds nothing while `max_ms` is 0."""
+    """Holds requests for work that is under way, within the limits on time and repetition.
+
+    It is thread-safe, and holds nothing while `max_ms` is 0.
+    """
 
     def __init__(self, parking: Parking) -> None:
         self.max_ms = 0
@@ -164,10 +170,10 @@ class Holds:
         then: Callable[[], None] | None = None,
         is_contested: bool = False,
     ) -> Wait | None:
-        """Returns None if the request may not be held.
+        """The wait that holds a request until its causes have ended, or None if it may not be held.
 
-        Otherwise the request is dispatched again when its causes have ended or its time is up. If its response is known
-        already, `then` is called instead. Requests compete for what `is_contested`, so only time limits their holds.
+        The request is dispatched again when its causes have ended or its time is up. If its response is known already,
+        `then` is called instead. Requests compete for what `is_contested`, so only time limits their holds.
         """
         if not (self.max_ms and causes):
             return None
@@ -187,7 +193,10 @@ class Holds:
         return wait
 
     def wake(self, key: Hashable) -> None:
-        """The cause with this key may have ended. The caller may hold locks, since requests continue elsewhere."""
+        """Check the requests that are held for this key, whose cause may have ended.
+
+        The caller may hold locks, since requests continue elsewhere.
+        """
         if (suspended := self._suspended.get(key)) is not None and suspended.has_ended():  # lock-free: one look-up
             self.reinstate(key)
         self._parking.wake(key)

@@ -73,7 +73,10 @@ class _Parked(DelayedOperation):
         self._lasting: Tests = {}
 
     def try_complete(self) -> bool:
-        """A test that has passed is not repeated, so a request for many topics costs linear time."""
+        """End the wait if all its tests have passed.
+
+        A test that has passed is not repeated, so a request for many topics costs linear time.
+        """
         left = self._left
         while left and next(reversed(left.values()))():
             left.popitem()
@@ -84,7 +87,10 @@ class _Parked(DelayedOperation):
         super().run()
 
     def on_complete(self) -> None:
-        """This lets go of the request, since the purgatory may list the operation for a while."""
+        """Run the outcome of the wait.
+
+        This lets go of the request, since the purgatory may list the operation for a while.
+        """
         lasting, self._lasting, self._left = self._lasting, {}, {}
         self._end.pop()(lasting)
 
@@ -108,11 +114,14 @@ class Parking:
     def admit(
         self, request: Request, cause: Cause, until: Tests, timeout_ms: int = NO_DEADLINE_MS, outcome: Outcome = resume
     ) -> Wait | None:
-        """Returns None if there is no room. This reserves nothing, so the wait may be dropped."""
+        """A wait of the request for `until`, or None if there is no room.
+
+        This reserves nothing, so the wait may be dropped.
+        """
         return Wait(self, cause, until, timeout_ms, outcome) if self.has_room(request, cause) else None
 
     def park(self, request: Request, wait: Wait) -> bool:
-        """Without room, the outcome follows at once, and the result is False."""
+        """Keep the request until its wait ends. Without room, the outcome follows at once, and the result is False."""
         with self._lock:
             if (charge := self._charge(request, wait.cause)) is not None:
                 self.counts[wait.cause] += 1

@@ -76,7 +76,7 @@ class QuotaCall(Call[Any]):
         super().respond(response)
 
     def pause(self, pause_ms: int) -> None:
-        """Not beside a quota's: of two the longer one counts."""
+        """Pause the connection after the response. If a quota throttles it too, the longer time counts."""
         self.throttle_time_ms = max(self.throttle_time_ms, pause_ms)
 
     def charge(self, *, has_response: bool) -> int:

@@ -42,7 +42,7 @@ has_more: Final = attrgetter("request.link.ahead")
 
 
 class ReadAhead:
-    """One broker's bounds. It is thread-safe."""
+    """Lets connections be read past their waiting writes, within one broker's bounds. It is thread-safe."""
 
     def __init__(self, depth: int, awaits_roles: Callable[[], bool]) -> None:
         self.depth = depth
@@ -82,7 +82,7 @@ class ReadAhead:
                 lasts.append((write, terms))
 
     def _reserve(self, request: Request, kept_bytes: int) -> Callable[[], None] | None:
-        """Returns what releases the memory, or None if the request may not be passed."""
+        """Reserve memory for passing over a request. Returns what releases it, or None if it may not be passed."""
         if self._awaits_roles():
             return None
         size = _REQUEST_BYTES + request.body_offset + kept_bytes

@@ -64,7 +64,7 @@ class Call(Generic[RequestT]):
     has_quotas = False
 
     def exempt(self) -> None:
-        """It comes from a broker, and no quota is for it."""
+        """Exempt the call from quotas, because it comes from a broker."""
 
     def most_bytes(self) -> int:
         """The largest answer to a consumer that may be given at all."""
@@ -197,7 +197,7 @@ def api(
 
 
 def at_most(size: int) -> Quick:
-    """For an API whose cost follows from the size of a request."""
+    """An `is_quick` test that accepts requests of at most `size` bytes, for an API whose cost follows from the size."""
     return lambda broker, request: request.size <= size
 
 

@@ -62,7 +62,10 @@ def _serve_all(
 
 
 def _hand_over(waiting: Iterator[Request], postponed: dict[StateSync, None]) -> None:
-    """Nothing is left unless a disk has stopped `_serve_all`. That may continue now: each request is taken once."""
+    """Dispatch the unserved requests again, and start the postponed writes on the scheduler.
+
+    Nothing is left unless a disk has stopped `_serve_all`. That may continue now: each request is taken once.
+    """
     for request in waiting:
         request.dispatch_again()
     for sync in list(postponed):
@@ -70,7 +73,10 @@ def _hand_over(waiting: Iterator[Request], postponed: dict[StateSync, None]) -> 
 
 
 def _is_small(request: Request, sessions: ShareSessions, budget: Budget) -> bool:
-    """A request that starts or ends its session is not: it may load or release any number of partitions."""
+    """Whether a request's size and number of partitions are within the budget.
+
+    A request that starts or ends its session is not: it may load or release any number of partitions.
+    """
     if request.size > budget.share_bytes:
         return False
     try:

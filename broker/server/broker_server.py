@@ -109,7 +109,7 @@ class BrokerState(IntEnum):
 
 
 class BrokerServer:
-    """`startup`, `shutdown`. A start that fails has stopped again what it had started."""
+    """One broker, which runs from `startup` to `shutdown`. A start that fails has stopped again what it had started."""
 
     def __init__(
         self,
@@ -123,7 +123,9 @@ class BrokerServer:
         prepare_zookeeper: Callable[[ZkClient], None] = lambda _: None,
         remote_store: Store | None = None,
     ) -> None:
-        """`must_stop` is asked while the start waits for others. The factories take the arguments of their defaults.
+        """Create a broker that has not started.
+
+        `must_stop` is asked while the start waits for others. The factories take the arguments of their defaults.
 
         `prepare_zookeeper` is called once connected, before the cluster id is written or a dynamic config is read.
         `remote_store` takes the place of the one that `odradek.remote.store` names.
@@ -285,7 +287,10 @@ class BrokerServer:
         context.zk_admin = make_zk_admin(context)
 
     def _read_identity_and_configs(self) -> None:
-        """The broker id is the configured one, else the one in `meta.properties`, else a new one from ZooKeeper."""
+        """Settle the cluster id and the broker id, and load the dynamic configs.
+
+        The broker id is the configured one, else the one in `meta.properties`, else a new one from ZooKeeper.
+        """
         config, context, zk = self.config, self.context, self.zk
         finalize_initial_features(config, zk)  # only while there is no cluster id, which the next line may write
         self._prepare_zookeeper(zk)
@@ -408,11 +413,11 @@ class BrokerServer:
         return self.broker_info.endpoints if self.state is BrokerState.RUNNING else ()
 
     def active_faults(self) -> list[str] | None:
-        """For the console. Only the brokers of development clusters have any."""
+        """The faults that are active, for the console. Only the brokers of development clusters have any."""
         return None
 
     def fault_changes(self) -> dict[str, Callable[..., object]]:
-        """Likewise: the console's changes of faults, by name."""
+        """The console's changes of faults, by name. Only the brokers of development clusters have any."""
         return {}
 
     def bound_port(self, listener: str) -> int:

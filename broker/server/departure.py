@@ -20,7 +20,10 @@ LEAVE_MS = 2_000
 
 
 class Departure:
-    """Thread-safe. `record` writes the stop to ZooKeeper, and `leave` ends the session; each is called once."""
+    """Takes a stopping broker out of the cluster, when its logs are closed or its time is up.
+
+    Thread-safe. `record` writes the stop to ZooKeeper, and `leave` ends the session; each is called once.
+    """
 
     def __init__(self, record: Callable[[], None], leave: Callable[[], None], clock: Clock) -> None:
         self._record: Callable[[], None] | None = record
@@ -32,7 +35,7 @@ class Departure:
         self._timer = Worker("departure", self._leave_if_due, clock)
 
     def start_timer(self) -> None:
-        """Once no request is served any more."""
+        """Start the `LEAVE_MS` after which the broker leaves. Call it once no request is served any more."""
         self._due_ms = self._clock.monotonic_ms() + LEAVE_MS
         self._timer.start()
 

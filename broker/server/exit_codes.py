@@ -38,7 +38,10 @@ def _chosen() -> str:
 
 
 def _needs_operator(error: Exception, config: KafkaConfig | None) -> bool:
-    """In doubt the answer is no, because a needless restart costs less than a broker that stays down."""
+    """Whether a failed start needs an operator, so that a restart would not help.
+
+    In doubt the answer is no, because a needless restart costs less than a broker that stays down.
+    """
     match error:
         case UnavailableError() | BrokenLinkError():
             return False

@@ -14,23 +14,23 @@ from odradek.platform.processes import STOP_SIGNALS, read_signals, signal_pipe
 
 
 class StopSignals:
-    """Made by `catch_stop_signals`."""
+    """Tells whether SIGTERM or SIGINT has come. `catch_stop_signals` makes it."""
 
     def __init__(self, reader: int) -> None:
         self._reader = reader
         self._come = False
 
     def wait(self) -> None:
-        """Until one has come."""
+        """Block until a stop signal has come."""
         while read_signals(self._reader, 1)[0] not in STOP_SIGNALS:
             pass
 
     def has_come(self) -> bool:
-        """Whether one has come, for a start that takes its time."""
+        """Whether a stop signal has come, for a start that takes its time."""
         return self._come
 
     def note(self) -> None:
-        """Called by the handler, so a plain store."""
+        """Record that a stop signal has come. The signal handler calls it, so it is a plain store."""
         self._come = True
 
 

@@ -52,7 +52,7 @@ class Crash:
 
 @dataclass(frozen=True)
 class Life:
-    """Whoever outlives a broker's process needs to know this about it."""
+    """What the successor of a broker's process needs to know of it: its ZooKeeper session and the last crash."""
 
     broker_id: int
     session_id: int
@@ -79,7 +79,10 @@ class Life:
 
 
 def end_session(dead: Life, own: KazooSession) -> bool:
-    """The caller must have proof of the death. Returns whether the registration is gone; raises what `own` raises."""
+    """End the ZooKeeper session of a dead process.
+
+    The caller must have proof of the death. Returns whether the registration is gone; raises what `own` raises.
+    """
     own.end_other(dead.session_id, bytes.fromhex(dead.password), END_MS)
     return not dead.is_registered(own)
 
@@ -99,7 +102,10 @@ def _create_note(log_dirs: Iterable[str]) -> LifeNote | None:
 
 
 class Succession:
-    """A starting broker calls `end_previous`, `record` and `hold_back` in this order, and then registers."""
+    """Ends the session of a broker's dead predecessor, and notes this process's session for its successor.
+
+    A starting broker calls `end_previous`, `record` and `hold_back` in this order, and then registers.
+    """
 
     def __init__(self, clock: Clock, must_stop: Callable[[], bool]) -> None:
         self._clock = clock

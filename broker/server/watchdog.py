@@ -28,7 +28,7 @@ Progress = Callable[[], Mapping[str, object]]
 
 
 class Watchdog:
-    """`check` is called every `WATCH_MS`, by one thread."""
+    """Finds a broker's threads that make no progress. `check` is called every `WATCH_MS`, by one thread."""
 
     def __init__(self, timeout_ms: int) -> None:
         self.progress: Progress = dict

@@ -29,7 +29,10 @@ class ShareFetch(NamedTuple):
 
 
 class DelayedShareFetch(DelayedOperation):
-    """Completes only within a check, also at its timeout: records that a check has locked always reach the response."""
+    """A share fetch that waits for records to acquire.
+
+    It completes only within a check, also at its timeout: records that a check has locked always reach the response.
+    """
 
     __slots__ = ("_callback", "_fetch", "_is_due", "_partitions", "_results")
 

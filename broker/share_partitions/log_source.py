@@ -97,7 +97,10 @@ class _Kept(NamedTuple):
     aborted: Sequence[AbortedTxn]
 
     def span(self, first: int, last: int, max_bytes: int, is_first: bool, now_ns: int) -> Span | None:
-        """Returns None if the range has expired, or a read of the log may find more or has damage to report."""
+        """The batches of the kept range that hold these offsets.
+
+        Returns None if the range has expired, or a read of the log may find more or has damage to report.
+        """
         if now_ns >= self.until_ns or (file := self.file()) is None:
             return None
         rest = LogFileRange(file, self.positions.start + self.used, len(self.positions) - self.used)
@@ -112,7 +115,7 @@ class Source(Protocol):
     """What a share partition needs of the log. Every method raises ApiError once this broker no longer leads it."""
 
     def bounds(self, committed: bool) -> Bounds:
-        """With `committed`, the end is the last stable offset instead of the high watermark."""
+        """The readable offsets. With `committed`, the end is the last stable offset instead of the high watermark."""
 
     def read(self, first: int, last: int, max_bytes: int, committed: bool, is_first: bool) -> Span | None:
         """The batches that hold the offsets, or as many as fit. With `is_first`, at least one whatever its size.
@@ -181,7 +184,10 @@ class LogSource:
         return span
 
     def _read_cold(self, wanted: _Wanted, size: int) -> None:
-        """On a reader thread, without the share partition's lock. The read that follows meets any error again."""
+        """Read and keep a range that has to wait for the disk, and then check the partition's fetches.
+
+        It runs on a reader thread, without the share partition's lock. The read that follows meets any error again.
+        """
         with suppress(Exception):
             found = self._read_log(wanted._replace(is_first=True), size, defers=True)
             if not isinstance(found, ColdRead):
@@ -222,7 +228,7 @@ class LogSource:
             self._kept = _new(_Kept, (key, used, until_ns, file, positions, aborted))
 
     def _span_of(self, found: LogReadResult, first: int, last: int, max_bytes: int, is_first: bool) -> Span | None:
-        """Releases `found`."""
+        """The span of a read's result, or None if it has no records yet. Releases `found`."""
         if type(found) is AwaitedRead:
             found.request()
             if found.failure is not None and found.failure is not self._reported:

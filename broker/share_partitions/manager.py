@@ -25,7 +25,10 @@ Locate = Callable[[ShareKey], tuple[TopicPartition, Source]]
 
 
 class SharePartitions:
-    """Thread-safe. Fetches wait in `purgatory` by topic partition."""
+    """The share partitions and share sessions of one broker.
+
+    Thread-safe. Fetches wait in `purgatory` by topic partition.
+    """
 
     def __init__(
         self,
@@ -96,7 +99,10 @@ class SharePartitions:
             on_done(ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "No records of the partition have been acquired."))
 
     def on_added(self, keys: Iterable[ShareKey]) -> None:
-        """A session has new partitions. The group may have been empty, and its offsets reset, since they were read."""
+        """Read the stored state of the partitions that a session has added again.
+
+        The group may have been empty, and its offsets reset, since they were read.
+        """
         for key in keys:
             partition = self._loaded.get(key)
             if partition is not None:

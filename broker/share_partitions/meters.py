@@ -9,7 +9,7 @@ _GROUP = "kafka.server"
 
 
 class ShareMeters:
-    """Each counts records."""
+    """The meters of a broker's share partitions. Each counts records."""
 
     def __init__(self, metrics: Metrics) -> None:
         self.acknowledged: dict[AcknowledgeType, Meter] = {

@@ -110,7 +110,7 @@ class Acquired(NamedTuple):
 
 
 class SharePartition:
-    """Thread-safe."""
+    """One partition as one share group consumes it: acquires, acknowledges and releases its records. Thread-safe."""
 
     disks = DiskWatch(SystemClock())
     """Replaced by that of the logs."""
@@ -192,7 +192,7 @@ class SharePartition:
         return acquired
 
     def _require_log(self) -> None:
-        """Raises ApiError if its directory does not respond."""
+        """Raise ApiError if the log's directory does not respond."""
         self._source.bounds(committed=False)
 
     def _select(self, max_records: int, settings: ShareSettings) -> Selection | None:

@@ -49,7 +49,10 @@ def select(window: Window, stored: int, settings: ShareSettings, max_records: in
 
 
 def acquirable(runs: Iterable[Run], stored: int) -> list[Run]:
-    """A released record waits until its delivery count is stored, or a new leader could exceed the limit."""
+    """The runs that are available and whose last change is stored.
+
+    A released record waits until its delivery count is stored, or a new leader could exceed the limit.
+    """
     return [run for run in runs if run.state is _AVAILABLE and run.change <= stored]
 
 

@@ -45,17 +45,23 @@ class Synced(Protocol):
     """The share partition. All but `on_progress` are called with its lock held."""
 
     def on_loaded(self, stored: StoredState, is_replaced: bool) -> None:
-        """`is_replaced`: the state was reset or deleted since the last read. If it raises, the read is repeated."""
+        """Take over the state that was read. `is_replaced` says that it was reset or deleted since the last read.
+
+        If this raises, the read is repeated.
+        """
 
     def unstored(self, state_epoch: int, leader_epoch: int) -> StateChange:
         """All that has changed since the last successful write."""
 
     def on_progress(self) -> None:
-        """A read or a write has ended."""
+        """Note that a read or a write has ended."""
 
 
 class StateSync:
-    """Methods need the share partition's lock, except `run` and `stop`, which must be called without it."""
+    """Reads and writes the stored state of one share partition, one operation at a time.
+
+    Methods need the share partition's lock, except `run` and `stop`, which must be called without it.
+    """
 
     def __init__(self, key: ShareKey, owner: Synced, lock: RLock, persister: Persister, scheduler: Scheduler) -> None:
         self._key = key
@@ -203,7 +209,10 @@ class StateSync:
         self.run()
 
     def _finish(self, error: ApiError | None) -> None:
-        """Waiting fetches come before the acknowledging member's next one, so that members take turns."""
+        """Call back those whose changes are stored or have failed, and start the next read or write.
+
+        Waiting fetches come before the acknowledging member's next one, so that members take turns.
+        """
         done = []
         with self._lock:
             while self._waiting and (error is not None or self._waiting[0][0] <= self.stored):
@@ -228,7 +237,10 @@ class SharedWrites(local):
 
     @contextmanager
     def __call__(self, postponed: dict[StateSync, None] | None = None) -> Iterator[None]:
-        """`postponed` shows another thread what the block has yet to write."""
+        """Postpone this thread's writes until the end of the block.
+
+        `postponed` shows another thread what the block has yet to write.
+        """
         postponed = self._postponed = {} if postponed is None else postponed
         try:
             yield

@@ -26,7 +26,10 @@ _STOP_MS = 1_000
 
 
 class GroupLagSampler:
-    """Starts its thread at once. `broker` is used only while `is_running` returns true."""
+    """Samples the lag of this broker's groups on a thread of its own, which starts at once.
+
+    `broker` is used only while `is_running` returns true.
+    """
 
     def __init__(self, broker: BrokerContext, is_running: Callable[[], bool]) -> None:
         self._broker = broker
@@ -69,7 +72,10 @@ class GroupLagSampler:
 def high_watermarks(
     broker: BrokerContext, peers: PeerConnections, is_stopping: Callable[[], bool], pause: Callable[[], None]
 ) -> LeaderHighWatermarks:
-    """Asks the leaders through `peers`. Without an authorizer, this broker's partitions are read directly."""
+    """Build the lookup of high watermarks, which asks the leaders through `peers`.
+
+    Without an authorizer, this broker's partitions are read directly.
+    """
 
     def local(partition: TopicPartition) -> int | None:
         slot = broker.replica_manager.partitions.slots.get(partition)

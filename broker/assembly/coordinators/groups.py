@@ -104,7 +104,10 @@ class ZooKeeperTopics:
         return found
 
     def restored_at(self, partition: int, leader_epoch: int) -> int:
-        """A restore leaves a gap in the leader epochs of every log."""
+        """Where this partition of the offsets topic ended when ZooKeeper was last restored; 0 if it never was.
+
+        A restore leaves a gap in the leader epochs of every log.
+        """
         if (log := self._logs.get_log(TopicPartition(OFFSETS_TOPIC, partition))) is None:
             return 0
         epochs = pairwise([*log.leader_epoch_cache.entries, (leader_epoch, log.log_end_offset)])

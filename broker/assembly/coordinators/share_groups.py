@@ -86,7 +86,7 @@ class BrokerShareServices:
         self._leaders.run(lambda: ask(partitions), nothing, on_done)
 
     def shutdown(self) -> None:
-        """Look-ups that still wait find nothing."""
+        """Stop the threads of the look-ups, and close their connections. Look-ups that still wait find nothing."""
         self._topics.is_stopping = self._leaders.is_stopping = True
         self._peers.close()
         self._topics.shutdown()

@@ -113,7 +113,7 @@ def _senders(broker: BrokerContext, name: str) -> MakeSenders:
 def make_dead_letter_writer(
     broker: BrokerContext, transport: Transport, make_senders: MakeSenders, scheduler: Scheduler
 ) -> DeadLetterWriter:
-    """The caller shuts it down."""
+    """Build the broker's writer of dead letters. The caller shuts it down."""
 
     def produce(leader: int, tp: TopicPartition, batch: bytearray, on_done: Callable[[ErrorCode], None]) -> None:
         timeout_ms = broker.config.get_int("request.timeout.ms") // 2  # the leader answers before the call times out

@@ -85,7 +85,10 @@ class InternalTopicCheck:
             self._check(name)
 
     def on_topic(self, name: str, topic_id: bytes, may_wait: bool) -> None:
-        """A controller has named the topic. A new one is read from ZooKeeper, in the background unless `may_wait`."""
+        """Check an internal topic that a controller has named, unless it has been checked.
+
+        It is read from ZooKeeper, in the background unless `may_wait`.
+        """
         if name in self._checked and topic_id in (ZERO_UUID, self._checked[name]):
             return
         if may_wait:
@@ -104,7 +107,10 @@ class InternalTopicCheck:
         self._scheduler.schedule_once("internal topic", check, delay_ms)
 
     def _check(self, name: str) -> bool:
-        """Returns whether the topic was found."""
+        """Read a topic from ZooKeeper, pass on its partition count, and check its replication factor and configs.
+
+        Returns whether the topic was found.
+        """
         try:
             znode = self._broker.zk.topic(name)
         except (ZkError, PayloadError) as error:

@@ -105,7 +105,10 @@ class MetadataLeaders:
         self._broker = broker
 
     def is_deleted(self, partition: TopicPartition) -> bool:
-        """As soon as it is asked for: what is deleted has no leader any more, and never again one."""
+        """Whether the partition is gone or marked for deletion. It asks ZooKeeper unless the metadata cache has it.
+
+        A deletion counts as soon as it is asked for: what is deleted has no leader any more, and never again one.
+        """
         if self._broker.metadata_cache.contains(partition.topic, partition.partition):
             return False
         try:
@@ -181,7 +184,10 @@ class Transactions:
         self.coordinator.shutdown()
 
     def _send_markers(self, broker_id: int, request: WriteTxnMarkersRequest) -> Any:
-        """A broker that has not seen the `kafka4` feature yet closes the connection, and the markers are retried."""
+        """Send a WriteTxnMarkers request to a broker, in the version that its markers need.
+
+        A broker that has not seen the `kafka4` feature yet closes the connection, and the markers are retried.
+        """
         needs_version = any(marker.transaction_version for marker in request.markers)
         version = MARKERS_WITH_TRANSACTION_VERSION if needs_version else MARKERS_VERSION
         return self._connections.call(broker_id, request, version)

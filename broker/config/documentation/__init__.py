@@ -12,7 +12,7 @@ from odradek.broker.config.keys.topic import TOPIC_KEYS
 
 
 def _told(texts: Mapping[str, str], unkept: Mapping[str, Unkept]) -> dict[str, str]:
-    """With what happens instead, where a promise is not kept."""
+    """The keys' texts, each with what happens instead if the key is not honoured."""
     return {
         name: f"{text} Not honoured: {unkept[name].instead}." if name in unkept else text
         for name, text in texts.items()

@@ -46,7 +46,10 @@ class ConfigListener:
         workers: Workers | None = None,
         on_topics: Callable[[Sequence[str]], object] = lambda topics: None,
     ) -> None:
-        """`on_topics` gets the topics whose configs have been applied, to read what else their notifications mean."""
+        """Create the listener.
+
+        `on_topics` gets the topics whose configs have been applied, to read what else their notifications mean.
+        """
         self._zk = zk
         self._on_topics = on_topics
         self._handlers = handlers
@@ -81,7 +84,7 @@ class ConfigListener:
             self._on_topics(topics)
 
     def _entities(self) -> Iterator[str]:
-        """All but topics."""
+        """The paths of all entities that have configs and a handler, except topics."""
         for entity_type in (each for each in self._handlers if each != paths.TOPIC_CONFIG):
             for name in self._zk.config_entities(entity_type):
                 yield f"{entity_type}/{name}"
@@ -91,7 +94,10 @@ class ConfigListener:
                         yield f"{entity_type}/{name}/clients/{client}"
 
     def _reload(self) -> None:
-        """Notifications may have been removed while there was no session, of a password that is good no more, say."""
+        """Read and apply the configs of all entities again.
+
+        Notifications may have been removed while there was no session, such as that of a revoked password.
+        """
         for entity_path in sorted(self._set.union(self._entities())):
             self.apply_again(entity_path)
         self._apply_topics()
@@ -144,11 +150,14 @@ class DynamicBrokerConfig:
         """Called at each notification, changed values or not: a key store of the same name may hold another key."""
 
     def add(self, reconfigurable: Callable[[Mapping[str, tuple[object, object]]], None]) -> None:
-        """`reconfigurable` gets what changed, as name to (old, new)."""
+        """Register a listener for changes. It gets what changed, as name to (old, new)."""
         self._reconfigurables.append(reconfigurable)
 
     def load(self, zk: ZkClient) -> None:
-        """Before the sockets are bound, for listeners may have been set too. Raises `ConfigError`."""
+        """Read and apply the broker's dynamic configs from ZooKeeper.
+
+        Call it before the sockets are bound, for listeners may have been set too. Raises `ConfigError`.
+        """
         self._default = self._passwords.readable(zk.config("brokers/<default>"), per_broker=False)
         self._broker = self._passwords.readable(zk.config(f"brokers/{self._config.broker_id}"))
         check_stored(None, self._default)

@@ -84,7 +84,7 @@ def validate_own(before: Mapping[str, str], overrides: Mapping[str, str], config
 
 
 def validate_default(overrides: Mapping[str, str], config: KafkaConfig) -> None:
-    """The same for the overrides of all brokers."""
+    """Check the dynamic overrides that apply to all brokers. Raises `ConfigError`."""
     own = _checked(overrides, per_broker=False)
     _check_values(config.merged(config.dynamic_broker, overrides), own, config)
 
@@ -115,7 +115,10 @@ def _checked(overrides: Mapping[str, str], *, per_broker: bool) -> dict[str, Any
 
 
 def _check_reach(overrides: Mapping[str, str], config: KafkaConfig) -> None:
-    """Who may change configs need not have a say in what code a broker runs and whom it asks: that is the file's."""
+    """Raise `ConfigError` for an override that changes which code a broker runs, or which URL it asks.
+
+    Only the properties file may set those, since who may change configs need not have a say in them.
+    """
     for name, text in overrides.items():
         plain = plain_name(name)
         if (plain in _URLS or (plain in _HANDLERS and ":" in text)) and text != config.originals.get(name):
@@ -152,7 +155,9 @@ def _check_listeners(
     config: KafkaConfig,
     check_listener: CheckListener,
 ) -> None:
-    """Listeners may come, if they can be served, and go, but for the brokers' own.
+    """Check the listeners that the overrides add, change or remove.
+
+    Listeners may come, if they can be served, and go, but for the brokers' own.
 
     What was asked for `before` is there, or on its way, whatever this broker has made of it so far.
     """
@@ -184,8 +189,10 @@ def _of_listeners(overrides: Mapping[str, str]) -> dict[str, str]:
 
 
 def _check_standing(known: Endpoint, new: Endpoint) -> None:
-    """A listener that is there changes neither its protocol nor its address (which Kafka takes, and goes on at the old
-    one)."""
+    """Raise `ConfigError` if an existing listener would change its protocol or its address.
+
+    Kafka accepts a new address, and goes on at the old one.
+    """
     if known.security_protocol != new.security_protocol:
         raise ConfigError(
             f"Security protocol cannot be updated for existing listener {new.listener_name}: "
@@ -211,7 +218,7 @@ def _made_with(endpoint: Endpoint, broker: Mapping[str, str], config: KafkaConfi
 
 
 def _check_tls(overrides: Mapping[str, str], values: Mapping[str, Any], config: KafkaConfig) -> None:
-    """New key stores and trust stores of a listener can be used."""
+    """Raise `ConfigError` unless the new key stores and trust stores of each listener can be used."""
     for endpoint in config.listeners:
         prefix = f"listener.name.{endpoint.listener_name.lower()}.ssl."
         if endpoint.security_protocol not in TLS_PROTOCOLS or not any(name.startswith(prefix) for name in overrides):
@@ -234,7 +241,7 @@ def _check_tls(overrides: Mapping[str, str], values: Mapping[str, Any], config: 
 def _check_peers(
     before: Mapping[str, str], overrides: Mapping[str, str], values: Mapping[str, Any], config: KafkaConfig
 ) -> None:
-    """Brokers can still connect to each other. Setting the same values again loads the files again."""
+    """Check that brokers can still connect to each other. Setting the same values again loads the files again."""
     changed = {name for name, _ in before.items() ^ overrides.items()} or overrides.keys()
     for endpoint in config.listeners:
         prefixes = ("ssl.", f"listener.name.{endpoint.listener_name.lower()}.ssl.")

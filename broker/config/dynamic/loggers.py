@@ -101,7 +101,7 @@ def check_level(name: str, level: str) -> None:
 
 
 def set_level(name: str, level: str | None) -> None:
-    """At once, until the process ends. None: as the logger above has it; `OFF`: nothing at all."""
+    """Set a logger's level until the process ends. None inherits the level from above, and `OFF` logs nothing."""
     for logger in _loggers(name):
         if level is None:
             logger.setLevel(logging.NOTSET)

@@ -55,8 +55,11 @@ class PasswordError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class PasswordEncoder:
-    """By one secret. What it encodes is made as `key_factory`, `cipher`, `key_bits` and `iterations` say; what it
-    decodes says itself how it was made."""
+    """Encodes and decodes passwords with one secret.
+
+    What it encodes is made as `key_factory`, `cipher`, `key_bits` and `iterations` say; what it decodes says itself how
+    it was made.
+    """
 
     secret: str = field(repr=False)
     chance: Chance = field(repr=False)
@@ -76,7 +79,7 @@ class PasswordEncoder:
                 raise ConfigError(f"password.encoder.{key}: unsupported value {value}; supported values: {supported}")
 
     def encode(self, password: str) -> str:
-        """Another text each time. Raises `ConfigError` without `cryptography`."""
+        """Encrypt a password, to another text each time. Raises `ConfigError` without `cryptography`."""
         is_gcm = "/GCM/" in self.cipher
         salt = self.chance.randbytes(_SALT_BYTES)
         vector = self.chance.randbytes(_GCM_VECTOR_BYTES if is_gcm else _BLOCK_BYTES)
@@ -96,7 +99,10 @@ class PasswordEncoder:
         return ",".join(f"{name}:{value}" for name, value in pairs.items())
 
     def decode(self, text: str) -> str:
-        """Raises `PasswordError`, without the text, and `ConfigError` without `cryptography`."""
+        """Decrypt an encoded password.
+
+        Raises `PasswordError`, without the text, and `ConfigError` without `cryptography`.
+        """
         pairs = dict(each.partition(":")[::2] for each in text.split(","))
         try:
             key_factory, cipher = pairs["keyFactoryAlgorithm"], pairs["cipherAlgorithm"]
@@ -141,7 +147,10 @@ def _to_base64(data: bytes) -> str:
 
 
 def _aes(cipher: str, key: bytes, vector: bytes, data: bytes, *, encrypts: bool) -> bytes:
-    """Raises ValueError for data of another key. `cryptography` is loaded only when there is a password."""
+    """Encrypt or decrypt data with the AES mode that `cipher` names.
+
+    Raises ValueError for data of another key. `cryptography` is loaded only when there is a password.
+    """
     try:
         from cryptography.exceptions import InvalidTag
         from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
@@ -175,25 +184,30 @@ class StoredPasswords:
     """Encodes and decodes the overrides of one broker. Texts of errors name keys, never values."""
 
     def __init__(self, config: KafkaConfig, chance: Chance) -> None:
-        """Raises `ConfigError` for an encoder that cannot be had."""
+        """Create the encoders of the current and the old secret. Raises `ConfigError` for one that cannot be had."""
         self._encoder = _encoder(config, "password.encoder.secret", chance)
         self._old = _encoder(config, "password.encoder.old.secret", chance)
 
     def encoded(self, overrides: Mapping[str, str], *, per_broker: bool = True) -> dict[str, str]:
-        """As they are stored. Raises `ConfigError` where there is a password and no secret, or no single broker."""
+        """The overrides with their passwords encoded, as they are stored.
+
+        Raises `ConfigError` where there is a password and no secret, or no single broker.
+        """
         if not per_broker and any(map(is_password, overrides)):
             raise ConfigError("Password config can be defined only at broker level")
         return {name: self._encode(text) if is_password(name) else text for name, text in overrides.items()}
 
     def decoded(self, stored: Mapping[str, str], *, per_broker: bool = True) -> dict[str, str]:
-        """As they are meant. Raises `ConfigError` for a password that cannot be decoded."""
+        """The stored overrides with their passwords in clear. Raises `ConfigError` for one that cannot be decoded."""
         if not per_broker and any(map(is_password, stored)):
             raise ConfigError("Password config can be defined only at broker level")
         return {name: self._decode(name, text) if is_password(name) else text for name, text in stored.items()}
 
     def readable(self, stored: Mapping[str, str], *, per_broker: bool = True) -> dict[str, str]:
-        """The same without those that cannot be decoded, each an error in the log, as for Kafka: they can then be
-        replaced."""
+        """The stored overrides with their passwords in clear, without those that cannot be decoded.
+
+        Each of those is an error in the log, as for Kafka: they can then be replaced.
+        """
         found = {}
         for name, text in stored.items():
             try:

@@ -115,7 +115,7 @@ class ConfigView:
         return entries
 
     def _unknown_entries(self) -> Iterator[ConfigEntry]:
-        """What they hold may be a secret."""
+        """The entries of keys that this broker does not know, without their values, which may be secrets."""
         levels = self._set_levels()
         for name in dict.fromkeys(name for _, values in levels for name in values if name not in BROKER_KEYS):
             synonyms = [Synonym(name, None, source) for source, values in levels if name in values]
@@ -130,7 +130,7 @@ class ConfigView:
         ]
 
     def _is_sensitive(self, name: str) -> bool:
-        """A password, or a URL from a config provider, which may hold a token."""
+        """Whether a key's value is hidden: a password, or a URL from a config provider, which may hold a token."""
         is_provided = has_placeholder(self._config.unresolved.get(name, ""))
         return BROKER_KEYS[name].sensitive or (is_provided and name.endswith(".url"))
 

@@ -54,5 +54,5 @@ def check_value_types(overrides: Mapping[str, str]) -> None:
 
 
 def without_empty_match(overrides: Mapping[str, str]) -> dict[str, str]:
-    """Since Kafka 4 an empty `match` means the same as none."""
+    """The overrides without an empty `match`, which since Kafka 4 means the same as none."""
     return {name: text for name, text in overrides.items() if name != MATCH or text.strip()}

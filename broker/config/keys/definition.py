@@ -144,7 +144,7 @@ def shown(key: ConfigKey, text: str) -> str:
 
 
 def invalid(name: str, value: object, reason: str) -> ConfigError:
-    """`value` as typed, or as parsed."""
+    """The `ConfigError` for an invalid value of a key. `value` is as typed, or as parsed."""
     text = double_text(value) if isinstance(value, float) else value
     return ConfigError(f"Invalid value {text} for configuration {name}: {reason}")
 
@@ -212,7 +212,7 @@ def non_empty(name: str, value: Any) -> None:
 
 
 def throttled_replicas(name: str, value: Any) -> None:
-    """`*`, nothing, or `partition:broker` pairs."""
+    """Raise `ConfigError` unless the value is `*`, empty, or `partition:broker` pairs."""
     items: list[str] = value or []
     if items != ["*"] and not all(_REPLICA.fullmatch(item) for item in items):
         reason = (

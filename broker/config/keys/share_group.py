@@ -21,7 +21,7 @@ class OffsetReset(NamedTuple):
 
 
 def parse_offset_reset(text: str) -> OffsetReset:
-    """Raises ValueError for anything but a value of `share.auto.offset.reset`."""
+    """Parse a value of `share.auto.offset.reset`. Raises ValueError for anything else."""
     if text in ("earliest", "latest"):
         return OffsetReset(text)
     match = _DURATION.fullmatch(text)

@@ -18,7 +18,7 @@ class Login:
     """HTTP Basic with any user name. Requests from loopback need none, and without a file no request does."""
 
     def __init__(self, file: str | None) -> None:
-        """Raises `ConfigError`."""
+        """Read the password from `file`, if there is one. Raises `ConfigError`."""
         try:
             self._password = None if file is None else read_text(file).encode().strip()
         except OSError as error:
@@ -29,7 +29,7 @@ class Login:
             raise ConfigError(f"{KEY}: {file} is empty")
 
     def required(self, handler: Handler) -> Handler:
-        """Refuses a request without a login."""
+        """Wrap a handler so that it refuses a request without a login."""
 
         async def handle(request: HttpRequest) -> HttpResponse:
             if self._admits(request):
@@ -40,7 +40,7 @@ class Login:
         return handle
 
     def for_details(self, handler: Handler) -> Handler:
-        """Gives a request without a login only the status, because a reason may name a partition."""
+        """Wrap a handler so that a request without a login gets only the status: a reason may name a partition."""
 
         async def handle(request: HttpRequest) -> HttpResponse:
             response = await handler(request)

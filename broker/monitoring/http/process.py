@@ -52,7 +52,7 @@ class ProcessFigures(Collector):
 
 
 def open_files(directory: Path = _PROC / "fd") -> int:
-    """Their number; the size of the directory is that from Linux 6.2 on and 0 before."""
+    """The number of the process's open files. From Linux 6.2 on that is the directory's size, which is 0 before."""
     return directory.stat().st_size or len(os.listdir(directory))
 
 

@@ -143,5 +143,8 @@ def _exporter_labels(key: MetricName) -> Tags:
 
 
 def _jmx_value(value: str) -> str:
-    """Kafka quotes a value that an object name cannot hold, and the exporter keeps the quotes."""
+    """A tag's value as the JMX exporter shows it.
+
+    Kafka quotes a value that an object name cannot hold, and the exporter keeps the quotes.
+    """
     return value if _UNQUOTED.fullmatch(value) else f'"{value.translate(_JMX_ESCAPES)}"'

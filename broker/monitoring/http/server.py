@@ -134,7 +134,10 @@ class HttpServer:
             self._socket.close()
 
     async def _accept(self, listener: socket.socket) -> None:
-        """One at a time: `asyncio.start_server` takes a descriptor for the whole backlog before any can be refused."""
+        """Accept connections one at a time, and refuse those beyond the limit.
+
+        `asyncio.start_server` would take a descriptor for the whole backlog before any could be refused.
+        """
         while True:
             try:
                 sock, _ = await asyncio.get_running_loop().sock_accept(listener)

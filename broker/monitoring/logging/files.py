@@ -60,7 +60,7 @@ class LogFiles:
     """The files of one broker. `start` hooks them into the loggers, `stop` writes what waits and takes them out."""
 
     def __init__(self, settings: FileSettings, formatter: logging.Formatter) -> None:
-        """Raises OSError where the directory or a file cannot be made."""
+        """Create the directory and open the files. Raises OSError if that fails."""
         settings.directory.mkdir(parents=True, exist_ok=True)
         self._queue: Queue[Any] = Queue(QUEUED_LINES)
         self._lock = threading.Lock()

@@ -85,7 +85,7 @@ def _ms(nanoseconds: int) -> float:
 
 
 def traced_fields(request: Request) -> Any:
-    """For a request whose body is about to be dropped. None unless the log shows fields."""
+    """The fields to log of a request whose body is about to be dropped. None unless the log shows fields."""
     return _fields(request) if logger.isEnabledFor(TRACE) else None
 
 
@@ -111,7 +111,7 @@ def _shown(value: Any) -> Any:
 
 
 def _may_be_shown(key: str) -> bool:
-    """Only of a key that is known, and known not to be a password."""
+    """Whether a config's value may be logged: its key is known, and known not to be a password."""
     known = BROKER_KEYS.get(key) or TOPIC_KEYS.get(key)
     return known is not None and known.type is not ConfigType.PASSWORD
 

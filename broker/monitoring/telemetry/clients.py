@@ -68,8 +68,11 @@ class Client:
 
 
 class Clients:
-    """Asked from any thread. `throttled` and `unknown` count requests that came too early, and pushes for another
-    subscription than the client's."""
+    """The client instances that push metrics to this broker.
+
+    Asked from any thread. `throttled` and `unknown` count requests that came too early, and pushes for another
+    subscription than the client's.
+    """
 
     def __init__(self, subscriptions: Subscriptions, clock: Clock, *, max_bytes: int) -> None:
         self._subscriptions = subscriptions
@@ -102,7 +105,7 @@ class Clients:
         is_codec_known: bool,
         size: int,
     ) -> ClientSubscription:
-        """Raises `ApiError` for what is not to be taken; nothing of it has been looked at then."""
+        """Check a push before its metrics are read, and return the client's subscription. Raises `ApiError`."""
         with self._lock:
             now_ms = self._clock.monotonic_ms()
             client = self._client(instance, attributes, now_ms)
@@ -134,7 +137,10 @@ class Clients:
                 del self._clients[instance]
 
     def _client(self, instance: bytes, attributes: Mapping[str, str], now_ms: int) -> Client:
-        """A client is one anew when subscriptions have changed since it was last heard of."""
+        """Find or create the entry of a client instance, and extend its life.
+
+        It is created anew when subscriptions have changed since the client was last heard of.
+        """
         client = self._clients.get(instance)
         if client is None or client.expires_ms <= now_ms or client.version != self._subscriptions.version:
             client = self._clients[instance] = Client(*self._subscriptions.of_client(instance, attributes))

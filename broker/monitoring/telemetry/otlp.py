@@ -58,7 +58,7 @@ class Metrics:
 
 
 def decode(data: bytes) -> Metrics:
-    """Raises `OtlpError`."""
+    """Decode the points of a `MetricsData` message. Raises `OtlpError`."""
     found = Metrics()
     try:
         for resource_metrics in _all(data, 1):
@@ -120,7 +120,7 @@ def _number(point: bytes, name: str, shared: Attributes, found: Metrics, *, is_c
 
 
 def _histogram(point: bytes, name: str, shared: Attributes, found: Metrics, *, is_delta: bool) -> None:
-    """Buckets as Prometheus has them: each with all that is not above its bound."""
+    """Add a histogram's values to `found`. As in Prometheus, each bucket counts all that is not above its bound."""
     count, flags, total = 0, 0, 0.0
     counts: tuple[int, ...] = ()
     bounds: tuple[float, ...] = ()
@@ -175,7 +175,10 @@ def _attributes(entries: Iterable[bytes]) -> Iterator[tuple[str, str]]:
 
 
 def _any_value(message: bytes, found: str | None) -> str | None:
-    """`found` is the value of an earlier occurrence, which an empty one leaves as it is."""
+    """An `AnyValue` as text, or None if it is no single value.
+
+    `found` is the value of an earlier occurrence, which an empty one leaves as it is.
+    """
     for number, wire, content in _fields(message):
         if (number, wire) == (1, _BYTES):
             found = content.decode()

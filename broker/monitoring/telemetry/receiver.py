@@ -33,7 +33,10 @@ _EXPANSION = 8
 
 
 class ClientTelemetry:
-    """Methods may be called from any thread."""
+    """One broker's client telemetry: subscriptions, clients and pushed series.
+
+    Methods may be called from any thread.
+    """
 
     def __init__(self, clock: Clock, metrics: MetricsRegistry, *, max_bytes: int, max_series: int) -> None:
         self.max_bytes = max_bytes
@@ -54,7 +57,7 @@ class ClientTelemetry:
             metrics.gauge("kafka.server", "ClientMetrics", name, value)
 
     def on_change(self, name: str, overrides: Mapping[str, str]) -> None:
-        """The full set of a subscription's configs; the name as in the path."""
+        """Apply the full set of a subscription's configs. `name` is encoded as in its ZooKeeper path."""
         try:
             self.subscriptions.on_change(paths.desanitize(name), overrides)
         except ConfigError as error:

@@ -54,7 +54,7 @@ _Key = tuple[str, str, str]
 
 
 class ClientSeries:
-    """Written by handlers, read by the HTTP thread."""
+    """The series that clients have pushed. Handlers write them, and the HTTP thread reads them."""
 
     def __init__(self, clock: Clock, bound: int) -> None:
         self._clock = clock
@@ -125,7 +125,7 @@ class ClientSeries:
 
 
 def _key(point: Point, who: str) -> _Key | None:
-    """None for what is too long."""
+    """The family, suffix and labels of a point's series; None if they are too long."""
     name = point.name if point.name.startswith(_OWN) else f"client.{point.name}"
     family = _NOT_IN_NAMES.sub("_", name)
     if point.is_counter and not point.part and not family.endswith("_total"):
@@ -138,7 +138,7 @@ def _key(point: Point, who: str) -> _Key | None:
 
 
 def _labels(attributes: Attributes | Iterable[tuple[str, str]], taken: Iterable[str]) -> str:
-    """Of two attributes with one name the first counts, and none that is `taken`."""
+    """Attributes as Prometheus labels. Of two with one name the first counts, and none that is `taken`."""
     found: dict[str, str] = {}
     for key, value in attributes:
         name = _NOT_IN_NAMES.sub("_", key).lstrip("_")

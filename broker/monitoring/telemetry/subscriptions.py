@@ -81,7 +81,7 @@ class ClientSubscription:
 
     @classmethod
     def of(cls, client: bytes, metrics: set[str], interval_ms: int) -> ClientSubscription:
-        """The id is another one whenever metrics or interval are, and for every client."""
+        """Make a client's subscription. Its id differs for every client, and whenever metrics or interval do."""
         wanted = (ALL,) if ALL in metrics else tuple(sorted(metrics))
         crc = crc32c(f"[{', '.join(wanted)}]{interval_ms}".encode())
         return cls(wanted, interval_ms, _int32(crc ^ _java_hash(client)))
@@ -123,7 +123,7 @@ class Subscriptions:
 
 
 def _java_hash(uuid: bytes) -> int:
-    """Of Kafka's `Uuid`."""
+    """The hash code of Kafka's `Uuid` with these bytes."""
     both = int.from_bytes(uuid[:8]) ^ int.from_bytes(uuid[8:])
     return (both >> 32) ^ (both & 0xFFFFFFFF)
 

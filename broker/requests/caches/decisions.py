@@ -67,7 +67,7 @@ class Decision:
         self.cost = _DECISION_BYTES + 4 * request.size + len(offsets) * (_OFFSET_BYTES + names)
 
     def offsets_in(self, request: Request) -> Sequence[int] | None:
-        """None if the request differs in more than its offsets."""
+        """The offsets in a request that repeats this commit; None if it differs in more than its offsets."""
         if request.size - request.body_offset != self._size or request.header.api_version != self._version:
             return None
         fields = self._unpack(request.frame, request.body_offset)
@@ -103,7 +103,10 @@ class Decisions:
         return Decisions(self._cache, self._owned)
 
     def is_allowed(self, authorizer: Authorizer, request: Request, decision: Decision) -> bool:
-        """A denial ends the decision: the full checks that follow log it as well."""
+        """Whether the sender may still read the decision's group and topics.
+
+        A denial ends the decision: the full checks that follow log it as well.
+        """
         connection = request.connection
         connection.api_key = request.header.api_key
         may_read = partial(authorizer.authorize, connection, Operation.READ)

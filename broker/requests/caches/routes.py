@@ -75,7 +75,7 @@ class Routes:
         return Routes(self._cache, replicas)
 
     def name_of(self, key: str | bytes) -> str | None:
-        """None for an unknown id."""
+        """The name of the topic with this name or id; None for an unknown id."""
         return key if isinstance(key, str) else self.snapshot.topic_names.get(key)
 
     def find(self, key: str | bytes, index: int, may_block: bool = True) -> Route:

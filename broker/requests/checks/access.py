@@ -10,7 +10,10 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 
 
 def require(call: Call[Any], operation: Operation, resource: ResourceType, name: str) -> None:
-    """Raises ApiError with the resource type's own code, such as TOPIC_AUTHORIZATION_FAILED, for a denial."""
+    """Raise ApiError unless the caller may do the operation on the resource.
+
+    The error has the resource type's own code, such as TOPIC_AUTHORIZATION_FAILED.
+    """
     authorizer = call.broker.authorizer
     if not (authorizer.allows_everything or authorizer.authorize(call.connection, operation, resource, name)):
         raise ApiError(ErrorCode[f"{resource.name}_AUTHORIZATION_FAILED"])

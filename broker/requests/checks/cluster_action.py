@@ -15,7 +15,7 @@ def require_cluster_action(call: Call[Any]) -> None:
 
 
 def require_broker(call: Call[Any]) -> None:
-    """The same for what only brokers send, and no quota is for."""
+    """Raise CLUSTER_AUTHORIZATION_FAILED unless the caller may act as a broker, and exempt the call from quotas."""
     require_cluster_action(call)
     call.exempt()
 

@@ -23,7 +23,7 @@ _TOPIC: Final = ResourceType.TOPIC
 
 
 def may(call: Call[Any], operation: Operation, resource: ResourceType, name: str, *, explicit: bool = True) -> bool:
-    """Whether the caller may do it; `explicit`: `Authorizer.authorize`."""
+    """Whether the caller may do the operation on the resource. For `explicit`, see `Authorizer.authorize`."""
     authorizer = call.broker.authorizer
     return authorizer.allows_everything or authorizer.authorize(
         call.connection, operation, resource, name, explicit=explicit
@@ -31,7 +31,7 @@ def may(call: Call[Any], operation: Operation, resource: ResourceType, name: str
 
 
 def require_group(call: Call[Any], operation: Operation, group_id: str) -> None:
-    """Raises ApiError(GROUP_AUTHORIZATION_FAILED)."""
+    """Raise ApiError(GROUP_AUTHORIZATION_FAILED) unless the caller may do the operation on the group."""
     if not may(call, operation, _GROUP, group_id):
         raise ApiError(ErrorCode.GROUP_AUTHORIZATION_FAILED)
 
@@ -43,7 +43,7 @@ def require_static_members(call: Call[Any], group_instance_id: str | None) -> No
 
 
 def topic_error(call: Call[Any], topic: str, operation: Operation = Operation.READ) -> ErrorCode:
-    """TOPIC_AUTHORIZATION_FAILED or NONE."""
+    """TOPIC_AUTHORIZATION_FAILED unless the caller may do the operation on the topic; otherwise NONE."""
     if may(call, operation, _TOPIC, topic):
         return _NONE
     return ErrorCode.TOPIC_AUTHORIZATION_FAILED

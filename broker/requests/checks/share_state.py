@@ -14,7 +14,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 
 
 def error_form(api: StateApi) -> ErrorForm:
-    """The same error for every partition."""
+    """The API's error form, which gives every partition the same error."""
 
     def form(call: Call[Any], code: ErrorCode, message: str | None) -> Any:
         return _response(api, dict.fromkeys(_partitions(call.request), ApiError(code, message)))
@@ -39,7 +39,7 @@ def serve(api: StateApi, call: Call[Any]) -> None:
 
 
 def _partitions(request: Any) -> dict[ShareKey, Any]:
-    """Of a partition that is listed twice, the last entry counts."""
+    """The request's partitions by share key. Of a partition that is listed twice, the last entry counts."""
     return {
         ShareKey(request.group_id, topic.topic_id, data.partition): data
         for topic in request.topics

@@ -91,7 +91,10 @@ def serve(broker: BrokerContext, requests: Accepted) -> None:
 
 
 def _reader_of(broker: BrokerContext, request: Request, asked: FetchSpec, names: Mapping[bytes, str]) -> ClientReader:
-    """The connection closes what it keeps. Lock-free: it starts one request at a time."""
+    """The connection's reader, set to what this request without a session asks for.
+
+    The connection closes what it keeps. Lock-free: it starts one request at a time.
+    """
     kept = request.connection.repeated
     reader: ConnectionReader | None = kept.get(_FETCH)
     if reader is None or not reader.begin():
@@ -132,7 +135,10 @@ def _session_of(
 
 
 def _start(reader: ClientReader, share_ns: int | None) -> None:
-    """With quotas, `share_ns` is the time that each request has taken so far."""
+    """Start the fetch of a reader's requests, and note their times.
+
+    With quotas, `share_ns` is the time that each request has taken so far.
+    """
     members = reader.members
     now_ns = members[0][0].responder.now_ns
     if share_ns is not None:
@@ -175,7 +181,7 @@ def _may_act_as_broker(broker: BrokerContext, request: Request, *, explicit: boo
 
 
 def _is_repair(broker: BrokerContext, request: Request, asked: FetchSpec) -> bool:
-    """Another replica reads as the debugging replica or as a future one, which a follower serves too."""
+    """Whether another broker fetches as the debugging replica or as a future one, which a follower serves too."""
     is_replica = asked.replica_id in (DEBUGGING_REPLICA_ID, FUTURE_REPLICA_ID)
     return is_replica and _may_act_as_broker(broker, request, explicit=False)
 

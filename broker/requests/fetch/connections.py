@@ -26,7 +26,10 @@ _new: Final = tuple.__new__
 
 
 class ConnectionReader(ClientReader):
-    """One that finds no room is closed, so the next fetch of its connection reads everything."""
+    """The reader of a connection's fetches without a session.
+
+    One that finds no room is closed, so the next fetch of its connection reads everything.
+    """
 
     def __init__(self, broker: BrokerContext) -> None:
         super().__init__(broker)
@@ -37,7 +40,7 @@ class ConnectionReader(ClientReader):
         """Each topic, and how many of the places in a row belong to it."""
 
     def begin(self) -> bool:
-        """Take it for a fetch. If that is not possible, it is closed."""
+        """Take the reader for a fetch. If it is busy or closed, close it and return False."""
         if not self.is_busy:
             self.is_busy = True
             if not self.is_closed:
@@ -47,7 +50,10 @@ class ConnectionReader(ClientReader):
         return False
 
     def apply(self, asked: FetchSpec, names: Mapping[bytes, str]) -> None:
-        """As in Kafka, a partition that is named twice keeps its first place and its last row."""
+        """Make the reader's partitions those that the request names.
+
+        As in Kafka, a partition that is named twice keeps its first place and its last row.
+        """
         by_id, order = asked.version >= FIRST_VERSION_WITH_TOPIC_IDS, []
         runs: list[tuple[Topic, int]] = []
         for name, topic_id, rows in asked.topics:

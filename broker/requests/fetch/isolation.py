@@ -14,7 +14,10 @@ Picks = Callable[[Request], bool]
 
 
 def end_waits(broker: BrokerContext, close_unanswered: Callable[[Picks], None]) -> None:
-    """For a broker that is unconfirmed or isolated. A follower's fetch ends too, since only its next is a sign."""
+    """End the waiting fetches of a broker that is unconfirmed or isolated, and then its other waits if isolated.
+
+    A follower's fetch ends too, since only its next is a sign.
+    """
     manager = broker.replica_manager
     is_isolated = broker.isolation.is_isolated
     for reader in list(manager.delayed.fetch.waiting):

@@ -36,7 +36,10 @@ _READ_ERRORS: Final = (LogError, EOFError, OSError)
 
 @dataclass(frozen=True, slots=True)
 class _ToConvert:
-    """The result has its own range of the records, which the conversion replaces."""
+    """A partition's read result that awaits conversion.
+
+    The result has its own range of the records, which the conversion replaces.
+    """
 
     result: LogReadResult
     topic_partition: TopicPartition
@@ -89,7 +92,10 @@ class OldResponses(Responses):
     def _check(
         self, request: Request, result: LogReadResult, tp: TopicPartition, config: LogConfig | None
     ) -> ErrorCode:
-        """Any thread: of the records it reads the first one's format at most."""
+        """The error for a partition whose records this old consumer cannot be given, or NONE.
+
+        Any thread may call this: of the records it reads the first one's format at most.
+        """
         if config is None:  # nobody knows any more what the partition allows
             return ErrorCode.NOT_LEADER_OR_FOLLOWER if result.size else ErrorCode.NONE
         if config.compression_type == "zstd":
@@ -153,7 +159,7 @@ class OldResponses(Responses):
             request.converted(Conversion(converted.rewritten, manager.clock.monotonic_ns() - began_ns, result.size))
 
     def _report(self, request: Request, tp: TopicPartition, cure: str) -> None:
-        """A consumer that cannot read a topic sees an error, and often shows none; the log says why."""
+        """Log that a consumer is too old to read a topic, since the consumer itself often shows no error."""
         client, host = request.header.client_id, request.connection.client_host
         if self._broker.client_faults.is_new((host, client, tp.topic), self.version):
             logger.warning(
@@ -163,7 +169,10 @@ class OldResponses(Responses):
 
 
 def _begins_too_new(records: LogFileRange | MemoryRange, magic: int) -> bool:
-    """False also if that cannot be read: the conversion reads all of the records, and fails only their partition."""
+    """Whether the first batch has a newer format than `magic`.
+
+    False also if that cannot be read: the conversion reads all of the records, and fails only their partition.
+    """
     first = b""
     if isinstance(records, MemoryRange):
         first = records.read_at(MAGIC_OFFSET, 1)

@@ -68,7 +68,7 @@ class ParsedFetch(ParsedRequest):
 
 
 def parse(request: Request, max_entries: int) -> Parsed:
-    """Raises `ProtocolError` or `TooManyEntriesError`."""
+    """Decode a Fetch request into its spec, session id and epoch. Raises `ProtocolError` or `TooManyEntriesError`."""
     asked = FetchSpec()
     version = asked.version = request.header.api_version
     (

@@ -46,7 +46,10 @@ _new: Final = tuple.__new__  # a third of the time of a named tuple's constructo
 
 
 def params_of(asked: FetchSpec, limit: int, client: ClientMetadata) -> FetchParams:
-    """`limit` bounds the bytes of a consumer's response. Only a replica selector looks at `client`."""
+    """The read parameters of a request.
+
+    `limit` bounds the bytes of a consumer's response. Only a replica selector looks at `client`.
+    """
     version, max_bytes, min_bytes = asked.version, asked.max_bytes, asked.min_bytes
     is_follower = asked.replica_id >= 0
     if is_follower:
@@ -65,7 +68,10 @@ def params_of(asked: FetchSpec, limit: int, client: ClientMetadata) -> FetchPara
 
 
 class ClientReader(Reader[CachedPartition]):
-    """Between `is_busy` becoming true and `end`, it belongs to one fetch."""
+    """The reader that serves the Fetch requests of a consumer or a follower.
+
+    Between `is_busy` becoming true and `end`, it belongs to one fetch.
+    """
 
     responses: Responses
 
@@ -112,7 +118,10 @@ class ClientReader(Reader[CachedPartition]):
             self._judge(snapshot, denied)
 
     def _configure(self, asked: FetchSpec, limit: int, client: ClientMetadata | None, is_broker: bool) -> None:
-        """Another identity may see other things, so all is read again."""
+        """Set the reader's parameters and kind of response from a request.
+
+        Another identity may see other things, so all is read again.
+        """
         params = self.params = params_of(asked, limit, client or ANY_CLIENT)
         is_old = params.version < FIRST_VERSION_WITH_ZSTD and params.replica_id < 0
         self.responses = (OldResponses if is_old else Responses)(self.broker, params, is_broker)
@@ -132,7 +141,7 @@ class ClientReader(Reader[CachedPartition]):
                 each.topic.standing = None
 
     def put(self, topic: Topic, row: Row) -> CachedPartition:
-        """The request asks this of a partition."""
+        """Add a partition to the reader, or update it, from its row in a request."""
         number, epoch, offset, last_epoch, start, most, _, _ = row
         data = _new(FetchPartitionData, (topic.id, offset, start, most, epoch, last_epoch))
         if (wanted := topic.wanted.get(number)) is None:
@@ -186,7 +195,10 @@ class ClientReader(Reader[CachedPartition]):
                 each.entry, self.marked[each] = (each.partition, each.data), None
 
     def respond(self) -> None:
-        """Records that are small and in the page cache become bytes. The others stay ranges until they are sent."""
+        """Send what has been found to the requests of this fetch.
+
+        Records that are small and in the page cache become bytes. The others stay ranges until they are sent.
+        """
         members, results, self.members = self.members, list(self.found.values()), []
         room, has_ranges = self.params.copy_bytes, False
         try:
@@ -226,19 +238,25 @@ class ClientReader(Reader[CachedPartition]):
             fail_request(request, self.broker, error)
 
     def end(self) -> None:
-        """The fetch needs the reader no more. That precedes its response, after which the next one may come."""
+        """Release the reader from its fetch. That precedes the response, after which the next fetch may come."""
         self.is_busy = False
         if self.is_closed:
             self.dispose()
 
     def close(self) -> None:
-        """No further fetch may use it. Lock-free: this thread or the fetch sees the other's flag, and both may."""
+        """Close the reader to further fetches, and dispose of it once no fetch uses it.
+
+        Lock-free: this thread or the fetch sees the other's flag, and both may.
+        """
         self.is_closed = True
         if not self.is_busy:
             self.dispose()
 
     def dispose(self) -> None:
-        """It also breaks the cycles of references, so that the memory is free without a garbage collection."""
+        """Cancel the reader's wait, and stop its subscriptions.
+
+        It also breaks the cycles of references, so that the memory is free without a garbage collection.
+        """
         self.cancel()
         for each in self.all_wanted():
             each.stop()

@@ -169,7 +169,7 @@ def _check_moved(manager: Replicas, moved: list[TopicPartition]) -> None:
 def _not_yet(
     partitions: Partitions, tp: TopicPartition, params: FetchParams, data: FetchPartitionData
 ) -> LogReadResult:
-    """For a partition whose directory does not respond, without its lock: the fetch finds no records yet.
+    """The result for a partition whose directory does not respond: no records yet. It takes no lock.
 
     A follower takes a high watermark for a sign that its log is the leader's. Unless that is plain, it gets an error.
     """

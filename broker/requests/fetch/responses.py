@@ -37,7 +37,7 @@ Settled = tuple[ErrorCode, int, Sequence[Outcome]]
 
 
 class ResponseSession(Protocol):
-    """Either `settle` or `give_up` is called for each response."""
+    """What a response needs of its fetch session. Either `settle` or `give_up` is called for each response."""
 
     def count_named(self, outcomes: Sequence[Any], width: int) -> int:
         """How many of the fetch's `width` partitions the response would name. It changes nothing."""
@@ -94,9 +94,10 @@ class Responses:
         layout: Layout | None = None,
         pause_ms: int = 0,
     ) -> None:
-        """From any thread. The fetch has `width` partitions. What is sent has its own ranges of the records.
+        """Send the outcomes of a fetch of `width` partitions to each of its member requests, from any thread.
 
-        The members are in the same state, so one frame without errors or ranges serves them all.
+        What is sent has its own ranges of the records. The members are in the same state, so one frame without errors
+        or ranges serves them all.
         """
         requests: list[Request] = []
         frames: list[list[Any]] = []

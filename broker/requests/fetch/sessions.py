@@ -30,7 +30,7 @@ _INDEX, _EPOCH = 0, 1
 
 
 class FetchSession:
-    """`lock` guards the epoch, and which reader serves it."""
+    """A fetch session in the cache. `lock` guards the epoch, and which reader serves it."""
 
     __slots__ = ("cached_size", "created_ms", "epoch", "id", "last_used_ms", "lock", "privileged", "reader")
 
@@ -68,7 +68,7 @@ class FetchSession:
 
 
 class SessionReader(ClientReader):
-    """Its first fetch is a full one, and the session is made with the response."""
+    """The reader of a fetch session. Its first fetch is a full one, and the session is made with the response."""
 
     def __init__(self, broker: BrokerContext, uses_topic_ids: bool) -> None:
         super().__init__(broker)
@@ -77,7 +77,10 @@ class SessionReader(ClientReader):
         self._is_overtaken = self._has_unnamed = False
 
     def overtake(self) -> SessionReader:
-        """Its own fetch will get an error. The copy has told its fetcher nothing, so it reports every partition."""
+        """Close this reader, whose fetch is not over, and return a copy for the session's next fetch.
+
+        Its own fetch will get an error. The copy has told its fetcher nothing, so it reports every partition.
+        """
         copy = SessionReader(self.broker, self.uses_topic_ids)
         copy.session_id = self.session_id
         for each in sorted(self.all_wanted(), key=_RANK):
@@ -121,7 +124,7 @@ class SessionReader(ClientReader):
         self._has_unnamed = any(topic.name is None for topic in unnamed)
 
     def state(self) -> tuple[Any, ...]:
-        """Sessions with equal states get the same response to the same request."""
+        """A value for comparing sessions: those with equal states get the same response to the same request."""
         wanted = chain.from_iterable(map(dict.values, map(_WANTED, self.topics.values())))
         return not self.session_id, *map(_STATE, sorted(wanted, key=_RANK))
 
@@ -143,7 +146,7 @@ class SessionReader(ClientReader):
         return self.topics[wanted.key[self.uses_topic_ids]].wanted[wanted.key[2]]
 
     def settle(self, outcomes: Sequence[tuple[CachedPartition, LogReadResult]]) -> Settled:
-        """From now on the fetcher is taken to know these results. Returns those that it has to hear of.
+        """Record these results as known to the fetcher, and return those that the response has to name.
 
         They may be those of another session, whose fetch this one has shared. Its own subscriptions are then marked.
         """
@@ -173,7 +176,7 @@ class SessionReader(ClientReader):
         return _NONE, self.session_id if self.size else INVALID_SESSION_ID, sent
 
     def give_up(self) -> int:
-        """The fetcher is told nothing. Returns the session id."""
+        """End the fetch without telling the fetcher any result. Returns the session id."""
         if not self.session_id:
             self.close()
         self.end()

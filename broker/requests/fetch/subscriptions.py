@@ -85,7 +85,7 @@ class Subscription:
         self.mark()
 
     def stop(self) -> None:
-        """Nothing is read until it gets an entry again."""
+        """Stop watching the partition. Nothing is read until the subscription gets an entry again."""
         self.entry, self.left_ms = None, self.fetched_ms
         self.watchers.pop(self, None)
         reader = self.reader
@@ -97,7 +97,10 @@ S = TypeVar("S", bound=Subscription)
 
 
 class Reader(ReusableOperation, Generic[S]):
-    """Subclasses keep the subscriptions, and respond."""
+    """Reads the marked partitions of a fetcher, and waits until there is enough.
+
+    Subclasses keep the subscriptions, and respond.
+    """
 
     params: FetchParams
 
@@ -134,7 +137,7 @@ class Reader(ReusableOperation, Generic[S]):
         raise NotImplementedError
 
     def fail(self, error: Exception) -> None:
-        """The fetch has ended with an unforeseen error."""
+        """End the fetch with an unforeseen error."""
         raise error
 
     def fetch(self, requests: int = 1) -> None:
@@ -152,7 +155,10 @@ class Reader(ReusableOperation, Generic[S]):
     # -- reading -----------------------------------------------------------------------------------------------------
 
     def _read(self, is_first: bool) -> None:
-        """Only the first read of a fetch counts as a follower's progress."""
+        """Read the marked partitions, and then respond or wait.
+
+        Only the first read of a fetch counts as a follower's progress.
+        """
         manager, params, marked = self.manager, self.params, self.marked
         try:
             mark_count, chosen = self.mark_count, list(marked)
@@ -222,7 +228,7 @@ class Reader(ReusableOperation, Generic[S]):
             self._wait(wait_ms, mark_count if is_at_rest else -1)
 
     def _let_rest(self, subscription: S, tp: TopicPartition, partition: Partition, is_progress: bool) -> None:
-        """A follower has everything. Its fetches leave the partition out once it is noted as a member of the ISR."""
+        """Leave a partition out of the fetches of a follower that has all its records and is noted in the ISR."""
         replica = partition.remote_replicas.get(self.params.replica_id)
         if replica is not None and replica.broker_id in partition.isr_state.isr:
             if is_progress:
@@ -235,9 +241,10 @@ class Reader(ReusableOperation, Generic[S]):
         self.marked[subscription] = None
 
     def _start_downloads(self, results: Results, size: int, is_urgent: bool, wait_ms: int) -> int:
-        """Returns the wait. Records that are at hand wait no longer than they would without the downloads.
+        """Arrange the downloads from the remote store that the fetch needs, and return how long it waits.
 
-        As in Kafka, a fetch that has none waits for `remote.fetch.max.wait.ms`, whatever its own limit.
+        Records that are at hand wait no longer than they would without the downloads. As in Kafka, a fetch that has
+        none waits for `remote.fetch.max.wait.ms`, whatever its own limit.
         """
         awaited = _choose_downloads(self.params, [result for _, result in results])
         remote_ms = remote_tier_of(self.manager.remote_tier).max_wait_ms
@@ -262,7 +269,10 @@ class Reader(ReusableOperation, Generic[S]):
             self.try_complete()
 
     def is_ready(self) -> bool:
-        """A failed download does not end the wait, or the client would ask again at once."""
+        """Whether the fetch has waited enough and can respond.
+
+        A failed download does not end the wait, or the client would ask again at once.
+        """
         if self._ends_when_awaited and self.manager.awaited.is_awaited(self.params.replica_id):
             return True
         if awaited := self._awaited:

@@ -31,7 +31,7 @@ _INVITED: Final = 2
 
 
 class _Line:
-    """Each parked request has a number, and waits until that is called."""
+    """The queue of one busy group. Each parked request has a number, and waits until that is called."""
 
     def __init__(self, served: Callable[[], Group | None]) -> None:
         self.served = served

@@ -57,13 +57,13 @@ _OF_SHARES: Final = ApiKey.SHARE_FETCH, ApiKey.SHARE_ACKNOWLEDGE
 
 
 def _fetched_groups(call: Call[Any]) -> Iterable[TopicPartition]:
-    """Version 0 of OffsetFetch reads ZooKeeper."""
+    """The coordinator partitions of an OffsetFetch's groups. Version 0 has none, since it reads ZooKeeper."""
     groups = call.request.groups if has_many(call) else [call.request] if call.version else []
     return _coordinators(call, ResourceType.GROUP, (each.group_id for each in groups))
 
 
 def _sought_coordinators(call: Call[Any]) -> Iterable[TopicPartition]:
-    """Those for which the response to FindCoordinator would name this broker."""
+    """The coordinator partitions for which the response to FindCoordinator would name this broker."""
     request, broker = call.request, call.broker
     if (kind := {0: ResourceType.GROUP, 1: ResourceType.TRANSACTIONAL_ID}.get(request.key_type)) is not None:
         for tp in _coordinators(call, kind, request.coordinator_keys if call.version >= 4 else [request.key]):
@@ -72,7 +72,7 @@ def _sought_coordinators(call: Call[Any]) -> Iterable[TopicPartition]:
 
 
 def _coordinators(call: Call[Any], kind: ResourceType, names: Iterable[str]) -> Iterable[TopicPartition]:
-    """Of the groups or transactional ids that the caller may describe."""
+    """The coordinator partitions of those groups or transactional ids that the caller may describe."""
     for name in (each for each in names if may(call, Operation.DESCRIBE, kind, each, explicit=False)):
         if kind is ResourceType.GROUP:
             yield TopicPartition(OFFSETS_TOPIC, call.broker.group_coordinator.partition_for(name))
@@ -118,14 +118,20 @@ def is_turned_away(broker: BrokerContext, request: Request) -> bool:
 def wait_to_write(
     broker: BrokerContext, request: Request, partitions: Iterable[Partition], timeout_ms: int
 ) -> Wait | None:
-    """None if the write may go on. A `timeout_ms` that is not positive says nothing about how long its client waits."""
+    """A write's wait for a sign that this broker has not been replaced; None if the write may go on.
+
+    A `timeout_ms` that is not positive says nothing about how long its client waits.
+    """
     if not any(map(broker.isolation.doubts, partitions)):
         return None
     return _wait(broker, request.received_ns + (timeout_ms if timeout_ms > 0 else NO_DEADLINE_MS) * _MS, is_write=True)
 
 
 def wait_to_read(broker: BrokerContext, request: Request, partitions: Iterable[Partition | None]) -> Wait | None:
-    """None if the response may speak of the offsets of these partitions."""
+    """A read's wait for a sign that this broker has not been replaced.
+
+    None if the response may speak of the offsets of these partitions.
+    """
     if not any(map(broker.isolation.doubts_offsets, partitions)):
         return None
     return _wait(broker, request.responder.now_ns() + OFFSET_WAIT_MS * _MS, is_write=False)
@@ -139,7 +145,10 @@ def _wait(broker: BrokerContext, deadline_ns: int, *, is_write: bool) -> Wait:
         return isolation.has_sign(for_writes=is_write) or (is_write and isolation.is_isolated)
 
     def outcome(request: Request, lasting: Tests) -> None:
-        """A client that has given up repeats its write elsewhere, and those that it has sent behind it."""
+        """Dispatch the request again if a sign has come in time and its client is there; else close the connection.
+
+        A client that has given up repeats its write elsewhere, and those that it has sent behind it.
+        """
         if isolation.has_sign(for_writes=is_write) and now_ns() < deadline_ns and not request.is_gone:
             request.dispatch_again()
         else:

@@ -32,7 +32,10 @@ _COORDINATOR_WAIT_MS: Final = 1_000
 
 
 def _of_groups(call: Call[Any], group_ids: Iterable[str]) -> Iterable[TopicPartition]:
-    """For requests that need not write: only a group whose lock is taken, or whose coordinator is moving."""
+    """The coordinator partitions of those groups whose lock is taken, or whose coordinator is moving.
+
+    It is for requests that need not write.
+    """
     broker = call.broker
     for group_id in group_ids:
         tp = TopicPartition(OFFSETS_TOPIC, broker.group_coordinator.partition_for(group_id))
@@ -72,7 +75,10 @@ def _has_moved(broker: BrokerContext, tp: TopicPartition) -> bool:
 
 
 def on_blocking(broker: BrokerContext, is_blocking: bool) -> None:
-    """Requests pass the gate only while a directory keeps some away. Each check of the disks wakes `Cause.DISK`."""
+    """Switch the gate on while a log directory keeps requests away, and off otherwise.
+
+    Each check of the disks wakes `Cause.DISK`.
+    """
     broker.stall_gate = takes if is_blocking else None
 
 

@@ -19,7 +19,7 @@ _CLOSES_CONNECTIONS: Final = frozenset({"listeners", "listener.security.protocol
 
 
 def changes_so_far(holds: Holds) -> Tests:
-    """These causes end when this broker has applied the changes that ZooKeeper has now."""
+    """The causes of a hold that ends when this broker has applied the changes that ZooKeeper has now."""
     return {each: each.catch_up(partial(holds.wake, each)) for each in holds.config_listeners}
 
 

@@ -30,7 +30,7 @@ def _many(call: Call[Any]) -> Iterable[str]:
 
 
 def _committing(call: Call[Any]) -> Iterable[str]:
-    """Version 0 keeps offsets in ZooKeeper."""
+    """The group id of an OffsetCommit. Version 0 gives none, since it keeps offsets in ZooKeeper."""
     return _one(call) if call.version else ()
 
 
@@ -55,7 +55,7 @@ GROUP_APIS: Final[dict[int, tuple[Operation, _Named]]] = {
 
 
 def load_of(broker: BrokerContext, ownership: Ownership[Any], topic: str, number: int) -> Tests:
-    """The result is empty unless the partition's load is under way."""
+    """The cause of a hold for the load of a coordinator's partition; empty unless that load is under way."""
     tp = TopicPartition(topic, number)
 
     def has_ended() -> bool:

@@ -53,7 +53,7 @@ def create_and_hold(call: Call[Any], topics: Collection[str], charge: Charge = f
 
 
 def is_known(snapshot: MetadataSnapshot, topic: str | bytes, index: int) -> bool:
-    """`topic` is a name or an id."""
+    """Whether the metadata has the partition. `topic` is a name or an id."""
     name = topic if isinstance(topic, str) else snapshot.topic_names.get(topic, "")
     return index in snapshot.topics.get(name, ())
 

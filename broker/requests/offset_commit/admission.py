@@ -62,7 +62,10 @@ class Commit:
 
 
 def read(decisions: Decisions, budget: Budget, request: Request) -> Commit | None:
-    """None if the request is too costly. Version 0 waits for ZooKeeper. Raises ProtocolError."""
+    """Decode a request into a commit, or return None if it is too costly for the budget.
+
+    Version 0 waits for ZooKeeper, so it needs a budget that may block. Raises ProtocolError.
+    """
     decision = decisions.by_connection.get(request.connection)
     if decision is not None and (numbers := decision.offsets_in(request)):
         return Commit(request, decision.committer, decision.partition, decision, numbers)

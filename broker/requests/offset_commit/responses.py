@@ -57,7 +57,7 @@ def _encode(commit: Commit, snapshot: MetadataSnapshot, throttle_ms: int) -> tup
 
 
 def _charge(broker: BrokerContext, request: Request) -> int:
-    """Returns the throttle time, during which the connection is not read."""
+    """Charge the request to its quotas. Returns the throttle time, during which the connection is not read."""
     call = QuotaCall(request, None, broker)
     call.start_throttle(throttle_ms := call.charge(has_response=True))
     return throttle_ms

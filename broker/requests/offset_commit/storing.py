@@ -25,7 +25,9 @@ from odradek.broker.security.authorization import Operation
 
 
 class Commits:
-    """One thread calls `add` for each request, then `store`, then `respond`.
+    """The OffsetCommit requests that are stored together.
+
+    One thread calls `add` for each request, then `store`, then `respond`.
 
     Results that this thread gets before `respond` wait for it, so that their responses are sent together and without a
     group's lock. Any other result is sent at once.

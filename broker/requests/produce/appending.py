@@ -73,12 +73,18 @@ def _begin_wait(broker: BrokerContext, budget: Budget, produce: Produce) -> None
 
 
 def terms_if_certain(broker: BrokerContext, produce: Produce) -> Terms | None:
-    """Before the append. A failure with acks=0 closes the connection, and a transaction may need a verification."""
+    """The terms for reading past a request before its append, or None if anything could stop that append.
+
+    A failure with acks=0 closes the connection, and a transaction may need a verification.
+    """
     return _terms_of(broker, produce) if produce.acks and not produce.transactional else None
 
 
 def _terms_of(broker: BrokerContext, produce: Produce) -> Terms | None:
-    """Returns None if the next request has to wait for this one's response."""
+    """The terms for reading past a request: the bytes that it keeps, and the depth.
+
+    Returns None if the next request has to wait for this one's response.
+    """
     request, quotas, depth = produce.request, broker.quotas, broker.read_ahead.depth
     if produce.has_failed or (
         quotas.is_active and (is_limited(request, quotas.produce) or is_limited(request, quotas.request))

@@ -29,7 +29,7 @@ class _OnItsOwnThread(NamedTuple):
 
 
 def wait_for_conversion(broker: BrokerContext, produce: Produce) -> Awaited:
-    """For a request in the pool. It returns with its `costly` batches checked."""
+    """The wait in which a request's `costly` batches are converted and checked. It is for a request in the pool."""
     queue, clock, checked = broker.up_conversions, broker.clock, produce.keep().checked
 
     def convert(of_worker: Any = None) -> None:

@@ -55,7 +55,10 @@ class Obstacle(NamedTuple):
 
 
 def gate_of(broker: BrokerContext) -> Gate | None:
-    """None while no partition can have an obstacle, which is the rule. The requests must be in `Drains.admitted`."""
+    """The gate for requests that are about to be appended, which must be in `Drains.admitted`.
+
+    None while no partition can have an obstacle, which is the rule.
+    """
     replicas = broker.replica_manager
     guard = replicas.appender.guard
     if guard is None and not replicas.drains.pauses and broker.clock.monotonic_ns() < broker.isolation.until_ns:
@@ -89,7 +92,7 @@ class Gate:
         return not (self._doubt(produce) or self._obstacles(produce))
 
     def wait_of(self, produce: Produce) -> Awaited | None:
-        """None if the caller appends the request, with the batches that have met a refusal."""
+        """What the request has to wait for. None if the caller appends it, with the batches that have met a refusal."""
         if (doubt := self._doubt(produce)) is not None or not (obstacles := self._obstacles(produce)):
             return doubt
         causes = {each.key: each.has_ended for each in obstacles.values()}
@@ -115,7 +118,7 @@ class Gate:
         return None
 
     def _obstacles(self, produce: Produce) -> dict[Route, Obstacle]:
-        """A request that has none counts as passed."""
+        """The obstacles of the request's partitions, by route. A request that has none counts as passed."""
         found, size = {}, 0
         for route, batch in produce.batches.items():
             if route.partition is not None and not batch.traits & REFUSED:
@@ -128,7 +131,10 @@ class Gate:
 
 
 def wait_for_partitions(broker: BrokerContext, routes: Routes, produce: Produce) -> Awaited | None:
-    """For a request that `has_failed`. Nothing of it has been appended."""
+    """The hold of a request for partitions that this broker does not know yet, or None.
+
+    It is for a request that `has_failed`. Nothing of it has been appended.
+    """
     missing = {
         key: route.index
         for key, route, _ in produce.sent()
@@ -141,7 +147,9 @@ def wait_for_partitions(broker: BrokerContext, routes: Routes, produce: Produce)
 
 
 def _writer_of(produce: Produce) -> Hashable:
-    """One writer's wait in vain must not cost the next one its first batch, so each waits once by itself.
+    """The writer for whom holds are counted: the producer id, or else the connection.
+
+    One writer's wait in vain must not cost the next one its first batch, so each waits once by itself.
 
     Those with `acks=0` count as one, since each failure gives them a new connection.
     """
@@ -152,7 +160,9 @@ def _writer_of(produce: Produce) -> Hashable:
 
 
 def _may_come(broker: BrokerContext, produce: Produce, topic: str | bytes) -> bool:
-    """A deleted id never returns, but a name may.
+    """Whether an unknown topic may still appear, so that a hold is of use.
+
+    A deleted id never returns, but a name may.
 
     A producer with `acks=0` that was connected during the deletion goes on writing until its connection closes. Only
     then does it ask for the topic, which may create it, so a hold would add to its losses.
@@ -166,7 +176,10 @@ def _may_come(broker: BrokerContext, produce: Produce, topic: str | bytes) -> bo
 
 
 def _is_denied(broker: BrokerContext, produce: Produce) -> bool:
-    """An unknown topic id has no name to authorize, so its sender must at least be allowed to write some topic."""
+    """Whether the request fails authorization.
+
+    An unknown topic id has no name to authorize, so its sender must at least be allowed to write some topic.
+    """
     authorizer, connection, name = broker.authorizer, produce.request.connection, produce.transactional_id
     if authorizer.allows_everything:
         return False

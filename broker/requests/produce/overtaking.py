@@ -46,7 +46,10 @@ def _knows(log: PartitionLog | None, batch: RecordBatch) -> bool:
 def note_refusal(
     connection: ConnectionInfo, topic: str | bytes, index: int, records: Any, log: PartitionLog | None = None
 ) -> None:
-    """These records were not appended. `topic` is a name, or an id that has none."""
+    """Remember on the connection that an idempotent producer's batch was not appended.
+
+    `topic` is a name, or an id that has none.
+    """
     refused, batch = connection.refused_batches, idempotent_batch(records)
     if batch is not None and len(refused) < MAX_REFUSALS and not _knows(log, batch):
         key = _key(topic, index, batch)

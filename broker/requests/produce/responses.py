@@ -78,14 +78,16 @@ def _row_of(**fields: Any) -> tuple[Any, ...]:
 
 
 def _charge(broker: BrokerContext, produce: Produce) -> int:
-    """Returns the throttle time, during which the connection is not read."""
+    """Charge the request to its quotas. Returns the throttle time, during which the connection is not read."""
     call = QuotaCall(produce.request, None, broker)
     call.start_throttle(throttle_ms := call.charge(has_response=produce.acks != 0))
     return throttle_ms
 
 
 def _end_without_response(broker: BrokerContext, produce: Produce, codes: tuple[int, ...]) -> None:
-    """Only a close tells the producer that a write with `acks=0` has failed.
+    """End a request with `acks=0`, and close its connection if it has failed.
+
+    Only a close tells the producer that a write with `acks=0` has failed.
 
     An unknown topic must not cost the writes to other topics, so those that have arrived are served first. After a
     hold, more of them have queued up in the client, and the close is also delayed.

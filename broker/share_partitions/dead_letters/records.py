@@ -38,7 +38,7 @@ class Originals:
         self._records: dict[int, Record] = {}
 
     def get(self, partition: TopicPartition, offset: int, topic_id: bytes | None = None) -> Record | None:
-        """None if the record is deleted or damaged.
+        """The record at an offset, or None if it is deleted or damaged.
 
         Raises StorageError, or ApiError if the log has moved away or the record is still being downloaded.
         """

@@ -28,7 +28,7 @@ class DeadLetterTopic(NamedTuple):
 
 
 class DeadLetterTopics:
-    """Thread-safe."""
+    """Finds, validates and creates dead-letter topics. Thread-safe."""
 
     def __init__(
         self,
@@ -37,14 +37,16 @@ class DeadLetterTopics:
         overrides_of: Callable[[str], Mapping[str, str]],
         create: Callable[[str, Mapping[str, str]], object],
     ) -> None:
-        """`create` creates a topic with these configs and the default size, or raises ApiError."""
+        """Keep `create`, which creates a topic with given configs and the default size, or raises ApiError."""
         self._config = config
         self._cache = cache
         self._overrides_of = overrides_of
         self._create = create
 
     def find(self, name: str) -> DeadLetterTopic:
-        """Waits for ZooKeeper, and raises its errors.
+        """Look up a dead-letter topic and check that it may be used. A missing one is created if that is allowed.
+
+        Waits for ZooKeeper, and raises its errors.
 
         Raises ApiError: INVALID_CONFIG if the topic may not be used, LEADER_NOT_AVAILABLE while it is being created.
         """
@@ -60,7 +62,7 @@ class DeadLetterTopics:
         return DeadLetterTopic(name, partitions, min(map(int, limits)))
 
     def leader_of(self, name: str, partition: int) -> int:
-        """Raises ApiError(LEADER_NOT_AVAILABLE)."""
+        """The broker id of the partition's live leader. Raises ApiError(LEADER_NOT_AVAILABLE)."""
         state = self._cache.partition_state(name, partition)
         if state is None or not self._cache.is_alive(state.leader):
             raise ApiError(ErrorCode.LEADER_NOT_AVAILABLE, f"Partition {name}-{partition} has no leader.")

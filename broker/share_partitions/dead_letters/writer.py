@@ -41,7 +41,7 @@ Produce = Callable[[int, TopicPartition, bytearray, Callable[[ErrorCode], None]]
 
 
 class DeadLetterMetrics:
-    """Thread-safe."""
+    """The meters of dead letters. Thread-safe."""
 
     def __init__(self, metrics: Metrics) -> None:
         self._metrics = metrics
@@ -83,7 +83,7 @@ _Contents = list[tuple[_Delivery, int]]
 
 
 class DeadLetterWriter:
-    """See `DeadLetterQueue`."""
+    """The `DeadLetterQueue` that writes letters in batches to the leaders of their dead-letter topics."""
 
     def __init__(
         self,
