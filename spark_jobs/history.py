@@ -127,7 +127,7 @@ def _joined(spark: Any, table: Table, reached: Position | None, options: ReadOpt
 
 
 def _tasks(options: ReadOptions, start: Position | None) -> list[Any]:
-    """Those that would read the job's next batch."""
+    """Return the tasks that would read the job's next batch."""
     with ClusterMetadata(options) as metadata:
         if start is None or not start.offsets:
             metadata.partitions(options)  # a topic that neither the table nor the cluster has is an error

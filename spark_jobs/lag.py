@@ -36,7 +36,7 @@ class Lag:
 
     @classmethod
     def between(cls, position: Offsets, latest: Offsets) -> Lag | None:
-        """From where a query is to what is there; None when there is no partition."""
+        """Compute the lag from a query's position to the latest offsets; None if there is no partition."""
         behind = [max(0, end - position.get(partition, 0)) for partition, end in latest.items()]
         return cls(min(behind), max(behind), sum(behind) / len(behind)) if behind else None
 
@@ -102,7 +102,7 @@ class LagListener(StreamingQueryListener):
         """Nothing to do."""
 
     def onQueryTerminated(self, event: Any) -> None:
-        """The sources go; the query's last lag stays readable."""
+        """Forget the query's sources. Its last lag stays readable."""
         self._forget(str(event.id))
 
     def _forget(self, query: str) -> None:
@@ -156,7 +156,10 @@ def _offsets(value: object) -> Offsets | None:
 
 
 def _log_ends(latest: object) -> Offsets | None:
-    """Before 4.2, Spark reports the end of the batch as the latest offset."""
+    """Return the log ends in a progress report's latest offset.
+
+    Before 4.2, Spark reports the end of the batch as the latest offset.
+    """
     position = _position(latest)
     return None if position is None else {**position.offsets, **(position.latest or {})}
 

@@ -132,7 +132,10 @@ def _warn_of_spelling(schema: StructType) -> None:
 
 @functools.cache
 def _warn_once(warning: str) -> None:
-    """Spark creates a writer for each micro-batch, in a process that it reuses."""
+    """Log a warning once in a process.
+
+    Spark creates a writer for each micro-batch, in a process that it reuses.
+    """
     logger.warning("%s", warning)
 
 

@@ -150,7 +150,10 @@ else:
     else:
 
         class DataSourceStreamArrowWriter(datasource.DataSourceStreamWriter, datasource.DataSourceArrowWriter):
-            """Spark 4.0 passes Arrow batches to every DataSourceArrowWriter, in a stream too."""
+            """A stand-in for the stream writer of Arrow batches that Spark 4.0 lacks.
+
+            Spark 4.0 passes Arrow batches to every DataSourceArrowWriter, in a stream too.
+            """
 
 
 __all__ = [

@@ -28,7 +28,10 @@ _OF_THE_MOMENT = (ErrorCode.INVALID_REPLICATION_FACTOR, ErrorCode.UNKNOWN_SERVER
 
 @dataclass(slots=True)
 class _Creation:
-    """All who ask for a topic during one attempt share this. Lock-free: only the attempt's thread writes it."""
+    """The state of one attempt to create a topic, shared by all who ask for it meanwhile.
+
+    Lock-free: only the attempt's thread writes it.
+    """
 
     is_under_way: bool = True
     """This turns False if the attempt fails, or finds a topic that is being deleted."""
@@ -37,7 +40,7 @@ class _Creation:
 
 
 class AutoTopicCreation:
-    """Thread-safe. `create` may wait for ZooKeeper."""
+    """Creates missing topics when requests name them. It is thread-safe, and `create` may wait for ZooKeeper."""
 
     def __init__(self, config: KafkaConfig, admin: TopicAdmin, clock: Clock, is_controller: Callable[[], bool]) -> None:
         self._config = config

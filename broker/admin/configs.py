@@ -48,7 +48,10 @@ class Operation(NamedTuple):
 
 
 class ConfigAdmin:
-    """Methods wait for ZooKeeper; call them from a handler thread. All raise `ApiError`."""
+    """Reads, validates and writes dynamic configs.
+
+    Its methods wait for ZooKeeper, so call them from a handler thread. All raise `ApiError`.
+    """
 
     def __init__(
         self,
@@ -100,7 +103,10 @@ class ConfigAdmin:
         without_conflict(attempt)
 
     def entity_path(self, resource_type: int, name: str) -> str:
-        """Raises INVALID_REQUEST for a broker resource that is not this broker's, or empty."""
+        """Return the entity path of a config resource.
+
+        Raises INVALID_REQUEST for a broker resource whose name is neither this broker's id nor empty.
+        """
         if resource_type == TOPIC_RESOURCE:
             return f"topics/{name}"
         if resource_type == GROUP_RESOURCE:
@@ -167,7 +173,7 @@ class ConfigAdmin:
     def write_group(
         self, group: str, overrides: Mapping[str, str], *, validate_only: bool, version: int = ANY_VERSION
     ) -> None:
-        """The group need not exist."""
+        """Validate and store a group's overrides. The group need not exist."""
         _check_name(GROUP_RESOURCE, group)
         try:
             validate_group_overrides(overrides, self._config, has_kafka4=self._has_kafka4())
@@ -181,7 +187,7 @@ class ConfigAdmin:
     def write_client_metrics(
         self, name: str, overrides: Mapping[str, str], *, validate_only: bool, version: int = ANY_VERSION
     ) -> None:
-        """Without overrides there is no such subscription any more."""
+        """Validate and store a subscription to client metrics. Empty overrides remove it."""
         _check_name(CLIENT_METRICS_RESOURCE, name)
         checked = overrides
         if self._has_kafka4():

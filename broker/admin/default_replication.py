@@ -22,7 +22,10 @@ _LOOK_UP_MS = 5_000
 
 
 class DefaultReplication:
-    """Thread-safe. The methods may wait for ZooKeeper, and raise `ZkError`."""
+    """Derives the default replication factor and minimum ISR from the cluster's machines.
+
+    It is thread-safe. The methods may wait for ZooKeeper, and raise `ZkError`.
+    """
 
     def __init__(self, config: KafkaConfig, zk_admin: AdminZkClient, metadata_cache: MetadataCache) -> None:
         self._config = config
@@ -31,7 +34,10 @@ class DefaultReplication:
         self._known: dict[int, int] = {}  # lock-free: it is replaced as a whole, and a lost entry is read again
 
     def machine_of(self, brokers: Collection[int]) -> Mapping[int, int]:
-        """Includes these brokers. Each is looked up once, since it is listed before it registers and never moves."""
+        """Return the machine of each known broker, including these.
+
+        Each is looked up once, since it is listed before it registers and never moves.
+        """
         known = self._known
         if not known.keys() >= set(brokers):
             listed = self._zk_admin.machine_by_broker()

@@ -31,7 +31,7 @@ class OriginAdmin:
     """The origins in ZooKeeper. Its methods wait for ZooKeeper, and take valid topic names."""
 
     def __init__(self, zk: ZkClient, filling: dict[str, bytes], copies: set[str]) -> None:
-        """It keeps `filling` and `copies` of the logs' environment current."""
+        """Take `filling` and `copies` of the logs' environment, to keep them current."""
         self._zk = zk
         self._filling = filling
         self._copies = copies

@@ -56,7 +56,10 @@ ResultT = TypeVar("ResultT", bound=HasError)
 
 
 class _Awaited:
-    """An operation is tried for each topic of an update, so it first looks at one topic that it has waited for."""
+    """Tells whether a delayed operation still waits for any of its topics.
+
+    An operation is tried for each topic of an update, so it first looks at one topic that it has waited for.
+    """
 
     def __init__(self) -> None:
         self._last: list[str] = []
@@ -80,7 +83,7 @@ class DelayedCreatePartitions(DelayedOperation):
         metadata_cache: MetadataCache,
         callback: Callable[[], None],
     ) -> None:
-        """`partitions` is how many partitions each topic has to have; topics with an error are not waited for."""
+        """Wait until each topic has the number of `partitions` given for it. Topics with an error are left out."""
         super().__init__(timeout_ms)
         self._results = results
         self._partitions = partitions
@@ -190,7 +193,7 @@ def _failure(error: Exception, action: str) -> tuple[ErrorCode, str | None]:
 
 
 def free(count: int) -> None:
-    """No quota."""
+    """Charge nothing: the `Charge` of a caller without a quota."""
 
 
 def validator(
@@ -208,7 +211,7 @@ def validator(
 
 
 class TopicAdmin:
-    """Methods may wait for ZooKeeper; call them from a handler thread."""
+    """Creates, grows and deletes topics. Its methods may wait for ZooKeeper; call them from a handler thread."""
 
     def __init__(
         self,
@@ -219,7 +222,7 @@ class TopicAdmin:
         *,
         retries: CreationRetries | None = None,
     ) -> None:
-        """With `retries`, `create` waits for the deletion of an earlier topic of the same name."""
+        """Wire up the admin. With `retries`, `create` waits for the deletion of an earlier topic of the same name."""
         self._retries = retries
         self._config = config
         self._zk_admin = zk_admin
@@ -233,7 +236,7 @@ class TopicAdmin:
         return self._purgatory
 
     def check_waiting(self, topics: set[str]) -> None:
-        """Metadata of these topics changed."""
+        """Try to complete the operations that wait for these topics, whose metadata has changed."""
         for topic in topics:
             self._purgatory.check_and_complete(topic)
 

@@ -43,7 +43,7 @@ class Doorkeeper:
     """Lets requests in by where they come from and what they call this server."""
 
     def __init__(self, access: str, hosts: Iterable[str]) -> None:
-        """`access` is one of the three above, `hosts` names besides `localhost` and addresses."""
+        """Take the access mode, and the host names that are allowed besides `localhost` and addresses."""
         self._access = access
         self._hosts = {host.lower() for host in hosts}
 
@@ -68,7 +68,7 @@ def is_https(request: HttpRequest) -> bool:
 
 
 def check_post(request: HttpRequest, token: str) -> None:
-    """Whether a request that changes something, or takes long, comes from our own page. Raises `Problem`."""
+    """Raise `Problem` unless a request that changes something, or takes long, comes from our own page."""
     origin, site = request.headers.get("origin"), request.headers.get("sec-fetch-site")
     # A TLS proxy may rewrite the Host header. Over HTTPS, a browser says itself whether the origin is the same.
     is_vouched = site is not None and is_https(request)

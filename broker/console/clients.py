@@ -38,7 +38,7 @@ MAX_NAME, MAX_PASSWORD = 256, 1_024
 
 
 class Clients:
-    """Makes them. `endpoints` gives this broker's advertised addresses once its sockets are bound."""
+    """Makes the console's clients. `endpoints` gives this broker's advertised addresses once its sockets are bound."""
 
     def __init__(self, config: KafkaConfig, clock: Clock, endpoints: Callable[[], Sequence[EndPoint]]) -> None:
         self._config = config

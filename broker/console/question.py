@@ -13,14 +13,17 @@ MAX_TEXT = 1_024
 
 
 class Question:
-    """Each reader raises `Problem` for what is missing, of another type or out of its bounds."""
+    """The parameters of a page's request.
+
+    Each reader raises `Problem` for what is missing, of another type or out of its bounds.
+    """
 
     def __init__(self, values: Mapping[str, Any]) -> None:
         self._values = values
 
     @classmethod
     def of_body(cls, body: bytes) -> Question:
-        """From a JSON object."""
+        """Parse a request's body, which must be a JSON object."""
         try:
             values = parse_json(body)
         except ValueError:
@@ -82,15 +85,15 @@ class Question:
 
 
 def refused(text: str) -> Problem:
-    """For a question that cannot be answered as it is."""
+    """Return the `Problem` for a question that cannot be answered as it is."""
     return Problem(HTTPStatus.BAD_REQUEST, "question", text)
 
 
 def cluster_refused(text: str) -> Problem:
-    """For what the cluster does not do."""
+    """Return the `Problem` for something that the cluster refuses to do."""
     return Problem(HTTPStatus.CONFLICT, "refused", text)
 
 
 def outcome_unknown(text: str) -> Problem:
-    """For a change that the cluster may have made."""
+    """Return the `Problem` for a change that the cluster may have made."""
     return Problem(HTTPStatus.GATEWAY_TIMEOUT, "unknown", text)

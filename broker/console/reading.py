@@ -81,5 +81,8 @@ def offsets(
 
 
 def _has_moved(failure: Failure, retries: int, elapsed_ms: int) -> bool:
-    """A page follows a leader that has changed, but does not wait for one that is offline."""
+    """Whether to retry a failed lookup.
+
+    A page follows a leader that has changed, but does not wait for one that is offline.
+    """
     return isinstance(failure, ApiError) and failure.code is ErrorCode.NOT_LEADER_OR_FOLLOWER and retries < 2

@@ -50,7 +50,7 @@ Facts = Callable[[], dict[str, Any]]
 
 
 class StaticFiles:
-    """By path below `/console/`; the empty path is the page."""
+    """The console's static files, by path below `/console/`. The empty path is the page."""
 
     def __init__(self) -> None:
         self._files: dict[str, tuple[bytes, str, str]] = {}
@@ -91,9 +91,10 @@ class Console:
         gets: Mapping[str, Reader],
         posts: Mapping[str, Reader],
     ) -> None:
-        """`facts` tells of this broker what everybody may know.
+        """Set up the console's routes.
 
-        `gets` are the questions in an address; `posts` are those that come with a body, and changes.
+        `facts` tells what everybody may know of this broker. `gets` are the questions in an address; `posts` are those
+        that come with a body, and changes.
         """
         self._doorkeeper = doorkeeper
         self._clients = clients
@@ -123,7 +124,7 @@ class Console:
         self._closers.append(close)
 
     async def handle(self, request: HttpRequest) -> HttpResponse:
-        """Any path that is no route of the server."""
+        """Answer a request for any path that is no route of the server: the page, a file, the API or a 404."""
         if request.path != ROOT and not request.path.startswith(f"{ROOT}/"):
             return text_response(HTTPStatus.NOT_FOUND, "nothing is served at this path; the console is at /console/")
         try:
@@ -216,7 +217,10 @@ class Console:
         )
 
     async def _login(self, request: HttpRequest) -> HttpResponse:
-        """A name and a password are tried on the cluster itself. The page sends them as JSON, which no form can."""
+        """Log a user in by trying the name and password on the cluster itself.
+
+        The page sends them as JSON, which no form can.
+        """
         check_post(request, "")
         if request.method != "POST" or not request.headers.get("content-type", "").startswith("application/json"):
             raise Problem(HTTPStatus.BAD_REQUEST, "method", "A login request must be sent as JSON.")

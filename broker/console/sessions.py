@@ -27,7 +27,10 @@ _MAX_PEERS = 1_000
 
 @dataclass(slots=True)
 class Session:
-    """`token` is what changes have to carry. `user` is None where nobody logs in."""
+    """A user's session, with its client of the cluster.
+
+    `token` is what changes have to carry. `user` is None where nobody logs in.
+    """
 
     user: str | None
     client: ClusterClient
@@ -45,7 +48,7 @@ class Sessions:
     server, except for `revoke`."""
 
     def __init__(self, clock: Clock, chance: Chance, close: Callable[[ClusterClient], None]) -> None:
-        """`close` is told of the clients of sessions that end."""
+        """Start with no sessions. `close` is told of the clients of sessions that end."""
         self._clock = clock
         self._chance = chance
         self._close = close
@@ -123,7 +126,7 @@ class Failures:
         self._by_peer: OrderedDict[str, tuple[int, int]] = OrderedDict()
 
     def note(self, peer: str) -> None:
-        """A login has failed."""
+        """Count a failed login from this address."""
         now = self._clock.monotonic_ms()
         since, count = self._by_peer.pop(peer, (now, 0))
         if now - since > FAILURE_WINDOW_MS:
@@ -139,8 +142,10 @@ class Failures:
 
 
 def cookie_name(host: str) -> str:
-    """Browsers keep the cookies of a host's ports together, so those of brokers on one machine have names of their
-    own."""
+    """Return the session cookie's name, which has the port of `host`.
+
+    Browsers keep the cookies of a host's ports together, so brokers on one machine need names of their own.
+    """
     port = host.rpartition(":")[2]
     return f"odradek-console-{port if port.isdigit() else 80}"
 
@@ -161,5 +166,5 @@ def set_cookie(name: str, value: str, *, is_secure: bool = False) -> str:
 
 
 def _digest(session_id: str) -> bytes:
-    """Ids are looked up by their hash: how long that takes tells nothing about the ids that exist."""
+    """Return the hash by which a session is looked up, so that the time taken tells nothing about existing ids."""
     return hashlib.sha256(session_id.encode()).digest()

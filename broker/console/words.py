@@ -53,7 +53,10 @@ def problem_of(code: int, message: str | None = None) -> Problem:
 
 
 def _reworded(message: str) -> str:
-    """Brokers refuse a configuration in the words of Kafka's Java code, which clients expect."""
+    """Reword a broker's refusal of a config for the page.
+
+    Brokers refuse a configuration in the words of Kafka's Java code, which clients expect.
+    """
     message = _RESOURCE.sub("", message)
     if unknown := re.fullmatch(r"Unknown topic config name: (.*)", message):
         return f"Topics have no setting named {unknown[1]}."

@@ -32,7 +32,7 @@ class CertificateWatch:
         self._checking = threading.Lock()
 
     def check(self) -> None:
-        """From time to time, and when listeners may have come or gone."""
+        """Check the listeners' certificates. Call it periodically, and when listeners may have come or gone."""
         with self._checking:
             self._check(list(self._security.tls))
 

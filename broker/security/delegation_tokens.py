@@ -49,7 +49,7 @@ class Principal(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> Principal:
-        """Raises ValueError for a text without a type."""
+        """Parse `Type:name`. Raises ValueError for a text without a type."""
         kind, colon, name = text.partition(":")
         if not colon:
             raise ValueError("a principal must have the form Type:name")
@@ -109,7 +109,7 @@ def encode(token: Token) -> bytes:
 
 
 def decode(data: bytes) -> Token:
-    """Raises ValueError for a content that cannot be read."""
+    """Parse a token's znode. Raises ValueError for content that cannot be read."""
     try:
         value: dict[str, Any] = parse_json(data)
         if value["version"] not in _READ_VERSIONS:
@@ -155,7 +155,10 @@ class _Known:
 
 
 class TokenManager:
-    """Thread-safe. Errors that a client can cause are `ApiError`s with Kafka's codes."""
+    """Creates, renews, expires and caches delegation tokens.
+
+    It is thread-safe. Errors that a client can cause are `ApiError`s with Kafka's codes.
+    """
 
     def __init__(
         self,
@@ -169,7 +172,10 @@ class TokenManager:
         default_period_ms: int,
         revoke: Callable[[Credential], None] = lambda _: None,
     ) -> None:
-        """`revoke` is told of a token that is gone, or that ends earlier than its sessions were promised."""
+        """Start with no tokens.
+
+        `revoke` is told of a token that is gone, or that ends earlier than its sessions were promised.
+        """
         self._revoke = revoke
         self._zk = zk
         self._secret = secret.encode()
@@ -184,7 +190,7 @@ class TokenManager:
     # -- what others wrote ---------------------------------------------------------------------------------------
 
     def load(self) -> None:
-        """All tokens in ZooKeeper, and no others."""
+        """Make the cache hold all tokens in ZooKeeper, and no others."""
         for token_id in {*self._zk.token_ids(), *list(self._known)}:
             try:
                 self.on_change(token_id.encode())
@@ -192,7 +198,7 @@ class TokenManager:
                 logger.error("delegation token %s cannot be read: %s", token_id, error)
 
     def on_change(self, data: bytes) -> None:
-        """A notification: the token's id. Raises ValueError for a znode that cannot be read."""
+        """Read again the token whose id a notification has. Raises ValueError for a znode that cannot be read."""
         token_id = data.decode("utf-8", "replace")
         with self._changing:
             self._read(token_id)
@@ -202,7 +208,7 @@ class TokenManager:
     def create(
         self, owner: Principal, requester: Principal, renewers: tuple[Principal, ...], lifetime_ms: int
     ) -> tuple[Token, bytes]:
-        """A new token with its HMAC. A lifetime of 0 or less is the longest."""
+        """Create a token, and return it with its HMAC. A lifetime of 0 or less is the longest."""
         now = self._clock.wall_ms()
         longest = self._max_lifetime_ms
         max_ms = min(now + (longest if lifetime_ms <= 0 else min(lifetime_ms, longest)), MAX_INT64)
@@ -214,11 +220,11 @@ class TokenManager:
         return known.token, known.hmac
 
     def renew(self, caller: Principal, mac: bytes, period_ms: int) -> int:
-        """When the token expires now. A negative period is the configured one."""
+        """Renew a token, and return its new expiry time. A negative period is the configured one."""
         return self._move(caller, mac, self._default_period_ms if period_ms < 0 else period_ms)
 
     def expire(self, caller: Principal, mac: bytes, period_ms: int) -> int:
-        """When the token expires now; with a negative period it is gone at once."""
+        """Let a token expire after `period_ms`, and return that time. A negative period deletes it at once."""
         if period_ms >= 0:
             return self._move(caller, mac, period_ms)
         with self._changing:
@@ -228,7 +234,7 @@ class TokenManager:
         return self._clock.wall_ms()
 
     def tokens(self, admits: Callable[[Token], bool]) -> list[tuple[Token, bytes]]:
-        """Those that `admits` lets pass, with their HMACs."""
+        """Return the tokens that `admits` accepts, with their HMACs."""
         return [(known.token, known.hmac) for known in list(self._known.values()) if admits(known.token)]
 
     def login(self, mechanism: str, token_id: str) -> TokenCredential | None:
@@ -239,7 +245,10 @@ class TokenManager:
         return TokenCredential(known.credentials[mechanism], known.token.owner.name, known.token.expires_ms)
 
     def remove_expired(self) -> None:
-        """What the controller's broker does from time to time. One that was renewed meanwhile stays."""
+        """Delete the expired tokens, except those that were renewed meanwhile.
+
+        The controller's broker calls this from time to time.
+        """
         now = self._clock.wall_ms()
         for known, _ in self.tokens(lambda token: token.has_expired(now)):
             with self._changing:
@@ -254,7 +263,10 @@ class TokenManager:
             logger.info("delegation token %s of %s has expired", token.token_id, token.owner)
 
     def remove_owned_by(self, user: str) -> None:
-        """Every broker does this for a deleted user, since it may know a token that the others have yet to hear of."""
+        """Delete a user's tokens.
+
+        Every broker does this for a deleted user, since it may know a token that the others have yet to hear of.
+        """
         for token, _ in self.tokens(lambda token: token.owner == Principal("User", user)):
             with self._changing:
                 self._zk.delete_token(token.token_id)
@@ -264,8 +276,11 @@ class TokenManager:
     # -- changes, under the lock ---------------------------------------------------------------------------------
 
     def _move(self, caller: Principal, mac: bytes, period_ms: int) -> int:
-        """What another broker has written since counts, though its notification has not come: a token that is gone
-        there is not made again (Kafka 3.9.1 would), and one that has ended does not live on."""
+        """Set a token's expiry to `period_ms` from now, and return the new expiry time.
+
+        What another broker has written counts even before its notification comes: a token that is gone there is not
+        made again (Kafka 3.9.1 would), and one that has ended does not live on.
+        """
         with self._changing:
             token_id = self._of(caller, mac).token.token_id
             for _ in range(_ATTEMPTS):

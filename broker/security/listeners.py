@@ -46,7 +46,7 @@ class ListenerTls:
     """The TLS of one listener: a factory of transports that can be given new keys while it runs."""
 
     def __init__(self, config: KafkaConfig, listener: str, security_protocol: str) -> None:
-        """Raises `ConfigError`."""
+        """Read the listener's keys and principal mapping rules. Raises `ConfigError`."""
         self.listener = listener
         self._config = config
         self._values = ListenerValues(config, listener)
@@ -114,7 +114,7 @@ class ListenerSecurity:
         """Called when a listener has loaded its certificate."""
 
     def transport(self, endpoint: Endpoint) -> TransportFactory:
-        """Raises `ConfigError`."""
+        """Return the factory of a listener's transports, which are TLS or plain text. Raises `ConfigError`."""
         if endpoint.security_protocol not in TLS_PROTOCOLS:
             return PlaintextTransport
         if (java_property(os.environ, _REVOCATION) or "").lower() == "true":
@@ -128,11 +128,14 @@ class ListenerSecurity:
         return made
 
     def authenticator(self, endpoint: Endpoint) -> AuthenticatorFactory | None:
-        """None where clients need not authenticate before they ask: they are who the transport says, or ANONYMOUS."""
+        """Return the factory of a listener's SASL authenticators, or None if it has no SASL.
+
+        Clients are then who the transport says, or ANONYMOUS.
+        """
         return self._sasl.factory(endpoint.listener_name) if endpoint.security_protocol.startswith("SASL_") else None
 
     def check(self, endpoint: Endpoint, proposed: Levels) -> None:
-        """Whether a listener could be secured with these values. Raises `ConfigError`; nothing of it stays."""
+        """Raise `ConfigError` unless a listener could be secured with these values. Nothing of the trial stays."""
         listener = endpoint.listener_name
         if endpoint.security_protocol in TLS_PROTOCOLS:
             own = ListenerValues(proposed, listener)
@@ -145,7 +148,7 @@ class ListenerSecurity:
             self._sasl.check(listener, proposed)
 
     def forget(self, listener: str) -> None:
-        """The listener is served no more."""
+        """Drop the TLS and SASL state of a listener that has been removed."""
         self.tls.pop(listener, None)
         self._sasl.forget(listener)
 
@@ -165,14 +168,20 @@ class ListenerSecurity:
 
 
 class ListenerTrial:
-    """Its keys can be read, its logins are there, its port can be had. Nothing of it stays, so the port may be taken by
-    somebody else before the listener is added: that is then an error in the log."""
+    """Tries a proposed listener: that its keys can be read, its logins exist, and its port can be bound.
+
+    Nothing of the trial stays, so somebody else may take the port before the listener is added. That is then an error
+    in the log.
+    """
 
     def __init__(self, security: ListenerSecurity) -> None:
         self._security = security
 
     def __call__(self, endpoint: Endpoint, proposed: Levels, with_port: bool) -> None:
-        """Raises `ConfigError`. Without `with_port` the port is not tried: it may be this broker's still."""
+        """Raise `ConfigError` unless the listener could be served with these values.
+
+        Without `with_port` the port is not tried: it may still be this broker's.
+        """
         self._security.check(endpoint, proposed)
         if with_port:
             listener = ListenerConfig(endpoint.listener_name, endpoint.host, endpoint.port, endpoint.security_protocol)

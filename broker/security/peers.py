@@ -64,10 +64,10 @@ class PeerSecurity:
 
     @property
     def inter_broker(self) -> SocketWrapper | None:
-        """For connections to the listener that brokers use among themselves."""
+        """Return the wrapper of connections to the listener that brokers use among themselves."""
         return self.wrapper(self._config.inter_broker_listener_name)
 
     @property
     def to_controller(self) -> SocketWrapper | None:
-        """For connections to the controller, and of the controller to brokers."""
+        """Return the wrapper of connections to the controller, and of the controller's to brokers."""
         return self.wrapper(self._config.control_plane_listener_name or self._config.inter_broker_listener_name)

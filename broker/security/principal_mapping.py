@@ -24,7 +24,7 @@ class NoMatchingRule(ValueError):
 
 
 class Rule(NamedTuple):
-    """No pattern: the name as it is."""
+    """One mapping rule. Without a pattern it leaves the name as it is."""
 
     pattern: re.Pattern[str] | None
     replacement: str = ""
@@ -50,7 +50,7 @@ class PrincipalMapper:
         self._rules = [_parse(text) for text in _split(rules.strip())]
 
     def name(self, distinguished_name: str) -> str:
-        """Raises `NoMatchingRule`."""
+        """Map a distinguished name by the first rule that matches. Raises `NoMatchingRule`."""
         for rule in self._rules:
             found = rule.apply(distinguished_name)
             if found is not None:
@@ -59,7 +59,10 @@ class PrincipalMapper:
 
 
 def _with_literal_references(replacement: str, groups: int) -> str:
-    """Kafka treats `$n` as text if the pattern has groups, but fewer than n."""
+    """Escape the references of a replacement to groups that the pattern lacks.
+
+    Kafka treats `$n` as text if the pattern has groups, but fewer than n.
+    """
     return _REFERENCE.sub(lambda found: f"\\{found[0]}" if 0 < groups < int(found[1]) else found[0], replacement)
 
 

@@ -8,7 +8,10 @@ from odradek.network.sasl.mechanism import Credential
 
 
 class Revocations:
-    """Credentials are reported after their removal, so a login either fails or is among those that end."""
+    """Tells its listeners of deleted credentials.
+
+    Credentials are reported after their removal, so a login either fails or is among those that end.
+    """
 
     def __init__(self) -> None:
         self.listeners: list[Callable[[Credential], None]] = []

@@ -51,7 +51,7 @@ class ZooKeeperTls:
     hold, with an error in the log."""
 
     def __init__(self, value: Callable[[str], Any], *, authenticates: bool) -> None:
-        """`value` gives the value of an `ssl.` key. Raises `TlsConfigError`."""
+        """Read the TLS settings and files. `value` gives the value of an `ssl.` key. Raises `TlsConfigError`."""
         self._value = value
         self.authenticates = authenticates
         """Whether ZooKeeper is shown a certificate, by which it knows who makes a znode."""
@@ -74,7 +74,7 @@ class ZooKeeperTls:
 
 
 def zookeeper_tls(config: KafkaConfig, environment: Mapping[str, str] | None = None) -> ZooKeeperTls | None:
-    """None where the connection is to be in plain text. Raises `ConfigError`, naming the key."""
+    """Return the TLS of connections to ZooKeeper, or None for plain text. Raises `ConfigError`, naming the key."""
     values = _values(config, os.environ if environment is None else environment)
     if not values[_ENABLE]:
         for name in sorted(config.originals):
@@ -102,7 +102,7 @@ def _values(config: KafkaConfig, environment: Mapping[str, str]) -> dict[str, An
 
 
 def _settings(values: Mapping[str, Any]) -> dict[str, Any]:
-    """By the names that the keys have on listeners."""
+    """Return the `zookeeper.ssl.` values under the names that the keys have on listeners."""
     settings = {
         "ssl.endpoint.identification.algorithm": values[_IDENTIFICATION] or "",
         "ssl.enabled.protocols": values["zookeeper.ssl.enabled.protocols"] or [values["zookeeper.ssl.protocol"]],

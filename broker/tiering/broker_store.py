@@ -22,7 +22,7 @@ START_WAIT_MS = 5_000
 
 
 class BrokerStore:
-    """See `Store`. `name` is that of the probe's object."""
+    """The `Store` of a broker, which probes the store that it wraps. `name` is that of the probe's object."""
 
     def __init__(self, store: Store, name: str, clock: Clock) -> None:
         self.on_download: Callable[[str, int], None] = lambda key, size: None
@@ -41,7 +41,10 @@ class BrokerStore:
         return repr(self._store)
 
     def probe_at_start(self, scheduler: Scheduler) -> None:
-        """Raises `UnsuitableStore`. A store that fails, or takes long, only causes a warning."""
+        """Probe the store while the broker starts.
+
+        Raises `UnsuitableStore`. A store that fails, or takes long, only causes a warning.
+        """
         self._is_probing = True
         scheduler.schedule_once("probe-remote-store", self._probe)
         self._await_probe()

@@ -17,7 +17,10 @@ _REMEMBERED = 16
 
 
 def noting_damage(remote: RemoteLog, read: Callable[[], T]) -> T:
-    """`read` is repeated later, and must stop raising `Damaged` once the partition no longer needs the object."""
+    """Call `read`, and remember it if it finds a damaged or archived object.
+
+    `read` is repeated later, and must stop raising `Damaged` once the partition no longer needs the object.
+    """
     try:
         return read()
     except (Archived, Damaged) as error:
@@ -37,6 +40,6 @@ def forget_repaired(remote: RemoteLog) -> None:
 
 
 def damage_problem(remote: RemoteLog) -> str | None:
-    """Does not block."""
+    """Return the health problem of a partition's first failed read, or None. It does not block."""
     message = next(iter(remote.damage.copy()), None)
     return message and f"{remote.place}: a read has failed: {message}; `odradek remote verify` lists all such objects"

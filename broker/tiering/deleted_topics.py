@@ -28,7 +28,10 @@ RECORD_MS = 600_000
 
 
 class DeletedTopics:
-    """`run` is a job of `pool`, and schedules itself again. It acts while `may_remove` holds."""
+    """Removes deleted topics from the store while `may_remove` holds.
+
+    `run` is a job of `pool`, and schedules itself again.
+    """
 
     def __init__(
         self,

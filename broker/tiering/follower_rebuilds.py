@@ -44,7 +44,10 @@ class _Request(NamedTuple):
 
 
 class _State(NamedTuple):
-    """At the end of the remote segment that holds the offset before the leader's local log start offset."""
+    """The leader epochs and producers that a follower restarts from.
+
+    They are those at the end of the remote segment that holds the offset before the leader's local log start offset.
+    """
 
     offset: int
     epochs: list[EpochEntry]
@@ -53,7 +56,7 @@ class _State(NamedTuple):
 
 @dataclass(frozen=True)
 class _Job:
-    """Equal for one partition, so that the pool queues it once."""
+    """The job that reads one partition's state. Those of one partition are equal, so the pool queues it once."""
 
     read: Callable[[TopicPartition], Iterator[float]]
     tp: TopicPartition
@@ -63,7 +66,7 @@ class _Job:
 
 
 class FollowerRebuilds:
-    """See `Rebuilds`. `count` takes a topic and the name of a meter."""
+    """The `Rebuilds` that take a follower's state from the store. `count` takes a topic and the name of a meter."""
 
     def __init__(self, logs: RemoteLogs, pool: JobPool, count: Callable[[str, str], None], clock: Clock) -> None:
         self._logs = logs

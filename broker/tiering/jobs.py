@@ -17,7 +17,10 @@ Job = Callable[[], Iterator[float]]
 
 
 class JobPool:
-    """Holds each job once, so the queue is no longer than the number of jobs."""
+    """Runs scheduled jobs on a fixed number of workers.
+
+    It holds each job once, so the queue is no longer than the number of jobs.
+    """
 
     def __init__(self, name: str, size: int, clock: Clock, workers: Workers) -> None:
         self._clock = clock
@@ -50,7 +53,7 @@ class JobPool:
         return any(job == each for each, _ in self._running.values())
 
     def _wake_one(self) -> None:
-        """The first idle worker waits for the head of the queue, and wakes the next when it takes a job."""
+        """Wake the first idle worker. It waits for the head of the queue, and wakes the next when it takes a job."""
         idle = next((worker for n, worker in enumerate(self.workers) if n not in self._running), None)
         if idle is not None:
             idle.wake()
@@ -74,7 +77,7 @@ class JobPool:
         return pause_ms or 0
 
     def _take(self, number: int, now_ms: int) -> float | None:
-        """0 if the worker now has a job; otherwise how long it may wait."""
+        """Give a worker the next due job and return 0, or else return how long it may wait."""
         with self._lock:
             while self._heap:
                 due_ms, _, job = self._heap[0]

@@ -45,7 +45,7 @@ _HUNG_DISK_MS = 1_000
 
 @dataclass(slots=True)
 class FirstLooks:
-    """New leaders read where the store ends on threads of their own, since their tasks may queue for minutes."""
+    """The pool on which new leaders read where the store ends, since their tasks may queue for minutes."""
 
     pool: JobPool
     answered_ms: int = 0
@@ -72,7 +72,10 @@ class Shared:
 
 
 def _has_left_store(log: PartitionLog) -> bool:
-    """Without the confirmation, the configs may be those of a ZooKeeper from before the topic was tiered."""
+    """Whether a log's configs say that tiering is disabled and its remote data is to be deleted.
+
+    Without the confirmation, the configs may be those of a ZooKeeper from before the topic was tiered.
+    """
     return log.config.remote_log_delete_on_disable and not log.config.remote_storage_enable
 
 
@@ -81,12 +84,18 @@ def _is_tiered(config: LogConfig) -> bool:
 
 
 def _hangs(log: PartitionLog) -> bool:
-    """The jobs of such a directory would take all threads of a pool, one after another."""
+    """Whether a log's directory refuses background work.
+
+    The jobs of such a directory would take all threads of a pool, one after another.
+    """
     return admit(Use.BACKGROUND, log) is REFUSE
 
 
 class PartitionJobs:
-    """Lives as long as this broker has the partition, from when it was first tiered."""
+    """The upload and retention jobs of one partition.
+
+    It lives as long as this broker has the partition, from when it was first tiered.
+    """
 
     def __init__(self, partition: Partition, shared: Shared) -> None:
         self.partition = partition
@@ -128,7 +137,7 @@ class PartitionJobs:
             self._shared.expirers.schedule(self._expire)
 
     def close(self) -> None:
-        """From now on the jobs leave the log alone, even one that is waiting for the store."""
+        """Make the jobs leave the log alone from now on, even one that is waiting for the store."""
         self._is_closed = True
 
     @property
@@ -184,7 +193,10 @@ class PartitionJobs:
             self._end_wait(leadership, StoreWait.ONE_ATTEMPT)
 
     def _look(self) -> Iterator[float]:
-        """A leader that ends before the store waits for its comparison, however late that comes or often it fails."""
+        """Read where the store ends for a new leader, and keep the leader from serving if its log ends before that.
+
+        Such a leader waits for its comparison, however late that comes or often it fails.
+        """
         partition, leadership = self.partition, self.leadership
         # After an unclean election, the log wins over the store.
         if (
@@ -204,7 +216,7 @@ class PartitionJobs:
         yield from ()
 
     def _uploaded_end(self, log: PartitionLog) -> int:
-        """As far as the store tells. The leader's task reports the failures."""
+        """Return the end offset of the uploads as far as the store tells, or 0. The leader's task reports failures."""
         remote, ends = self._shared.remote_logs.of(log), []
         with suppress(StoreError):
             ends.append((remote.refresh() or Manifest()).end_offset)
@@ -244,7 +256,10 @@ class PartitionJobs:
             shared.copiers.schedule(self._copy, self._copying.delay_ms)
 
     def _confirm_untiered(self, log: PartitionLog, config: LogConfig) -> None:
-        """The leader's task records the disabling in the store, unless ZooKeeper has gone back."""
+        """Allow retention and leave the store, once the disabling of tiering is confirmed.
+
+        The leader's task records the disabling in the store, unless ZooKeeper has gone back.
+        """
         remote, has_all = self._shared.remote_logs.of(log), log.local_log_start_offset <= log.log_start_offset
         if (has_all and self.may_expire) or load_intent(remote.store, remote.place).intent.allows_untiered:
             self.may_expire = True
@@ -252,7 +267,10 @@ class PartitionJobs:
                 leave_store(log, config)
 
     def _may_delete_locally(self, log: PartitionLog) -> bool:
-        """With a twin, or before the first look for one, the local records may become the only ones."""
+        """Whether local segments may be deleted: the jobs still have this log, and there is known to be no twin.
+
+        With a twin, or before the first look for one, the local records may become the only ones.
+        """
         return not self._is_closed and self.partition.log is log and self._shared.twins.has_twin is False
 
     def _expire(self) -> Iterator[float]:

@@ -27,7 +27,7 @@ class Retries:
 
     @contextmanager
     def attempt(self) -> Iterator[None]:
-        """Records an error inside, and swallows it."""
+        """Run one attempt in a `with` block, recording and swallowing its error."""
         try:
             yield
         except Exception as error:
@@ -42,12 +42,12 @@ class Retries:
             self._failures, self._fruitless, self.problem = 0, 0, None
 
     def progressed(self) -> None:
-        """The attempt has done work that it keeps, so the backoff begins anew if it fails."""
+        """Note that the attempt has done work that it keeps, so that the backoff begins anew if it fails."""
         self._fruitless = 0
 
     @property
     def delay_ms(self) -> float:
-        """Until the next attempt."""
+        """The delay until the next attempt: the task interval, or a backoff after failures."""
         settings = self._settings()
         if not self._failures:
             return settings.task_interval_ms

@@ -19,7 +19,10 @@ class Quota:
 
 @dataclass(frozen=True, slots=True)
 class TieringSettings:
-    """The values at one moment. The quotas' rates, `fetch_max_wait_ms` and `index_cache_bytes` are dynamic."""
+    """The settings of tiered storage at one moment.
+
+    The quotas' rates, `fetch_max_wait_ms` and `index_cache_bytes` are dynamic.
+    """
 
     task_interval_ms: int
     retry_backoff_ms: int

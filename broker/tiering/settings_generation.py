@@ -11,7 +11,10 @@ from odradek.log.topic_partition import TopicPartition
 
 
 def raise_generation(zk: ZkClient, tp: TopicPartition, lowest: int) -> int | None:
-    """See `Leadership.generation`. A missing or unreadable one counts as 0. Blocks while ZooKeeper is down."""
+    """Raise a partition's settings generation to at least `lowest`, and return it; None if ZooKeeper fails.
+
+    See `Leadership.generation`. A missing or unreadable one counts as 0. Blocks while ZooKeeper is down.
+    """
     path = f"{paths.topic_partition(tp)}/settings_generation"  # every controller deletes it with the topic
 
     def number(data: bytes | None) -> int:

@@ -25,6 +25,6 @@ class Tiering:
         self.remote_logs = RemoteLogs(self.store, cluster_id, self.settings.index_cache_bytes)
 
     def reconfigure(self) -> None:
-        """A dynamic config has changed."""
+        """Read the settings again, after a dynamic config has changed."""
         self.settings = TieringSettings.of(self._config)
         self.remote_logs.reader.index_cache_bytes = self.settings.index_cache_bytes

@@ -45,7 +45,10 @@ class Figures(NamedTuple):
 
 
 def figures_of(log: PartitionLog, manifest: Manifest | None) -> Figures:
-    """Takes no lock. The copy lag's sizes count closed segments; the delete lag, those below the log start."""
+    """Compute a partition's gauges, without taking a lock.
+
+    The copy lag counts closed segments, and the delete lag those below the log start.
+    """
     manifest, start = manifest or Manifest(), log.log_start_offset
     uploaded = max(manifest.end_offset, start)
     waiting = [each.size for each, following in pairwise(log.segments) if following.base_offset > uploaded]
@@ -55,7 +58,10 @@ def figures_of(log: PartitionLog, manifest: Manifest | None) -> Figures:
 
 
 class TaskMetrics:
-    """`figures` gives those of the led partitions of a topic, or with None of all topics."""
+    """The meters and gauges of uploads and deletions.
+
+    `figures` gives those of the led partitions of a topic, or with None of all topics.
+    """
 
     def __init__(self, metrics: Metrics, figures: Callable[[str | None], Iterable[Figures]]) -> None:
         self._metrics = metrics

@@ -28,7 +28,10 @@ STOP_MS = 2_000
 
 
 class RemoteTasks:
-    """The partitions are scanned, so role changes and appends pay nothing for tiering."""
+    """Runs the jobs of a broker's tiered partitions.
+
+    The partitions are scanned, so role changes and appends pay nothing for tiering.
+    """
 
     def __init__(
         self,
@@ -65,7 +68,7 @@ class RemoteTasks:
         metrics.gauge("kafka.log.remote", "RemoteLogManager", idle, lambda: copiers.idle_share)
 
     def wake(self) -> None:
-        """A new leader waits for its job."""
+        """Scan the partitions now, because a new leader waits for its job."""
         self._scanner.wake()
 
     def start(self) -> None:
@@ -90,13 +93,19 @@ class RemoteTasks:
         return list(filter(None, [*(jobs.problem for jobs in self._jobs.values()), self._looking.problem]))
 
     def _look_for_twin(self) -> float:
-        """Has its own thread, since a twin waits only so long. It also shows an idle broker that the store is down."""
+        """Look for a twin, and return the delay until the next look.
+
+        It has its own thread, since a twin waits only so long. It also shows an idle broker that the store is down.
+        """
         with self._looking.attempt():
             self._shared.twins.look()
         return self._shared.twins.delay_ms if self._looking.problem is None else min(self._looking.delay_ms, LOOK_MS)
 
     def may_expire(self, tp: TopicPartition) -> bool:
-        """See `LogEnvironment.may_expire`. A store that is down keeps no retention of other topics waiting."""
+        """Whether retention may apply a config that is not tiered (`LogEnvironment.may_expire`).
+
+        A store that is down keeps no retention of other topics waiting.
+        """
         if not self._has_listed or tp.topic not in self._stored_topics:
             return self._has_listed
         partition = self._partitions.get(tp)
@@ -104,7 +113,10 @@ class RemoteTasks:
         return jobs is not None and jobs.may_expire
 
     def _list_topics(self) -> Iterator[float]:
-        """Once: the configs of a topic with remote data may say nothing of that, as after ZooKeeper has gone back."""
+        """List the topics that have manifests in the store, retrying until that has succeeded once.
+
+        The configs of a topic with remote data may say nothing of that, as after ZooKeeper has gone back.
+        """
         logs = self._shared.remote_logs
         with self._listing.attempt():
             self._stored_topics = frozenset(logs.store.folders(manifests_prefix(logs.cluster_id)))

@@ -42,7 +42,7 @@ class Tokens(NamedTuple):
 
 
 class _Announcement(NamedTuple):
-    """This broker's token has been in the store."""
+    """The record that this broker's token has been in the store."""
 
     version: str
     """The latest one that is known to be this cluster's."""
@@ -50,7 +50,10 @@ class _Announcement(NamedTuple):
 
 
 class TwinWatch:
-    """`look` is for one thread, and the rest for any. Lock-free: each attribute is replaced in one step."""
+    """Watches the store for a twin of this cluster.
+
+    `look` is for one thread, and the rest for any. Lock-free: each attribute is replaced in one step.
+    """
 
     def __init__(
         self, store: Store, cluster_id: str, tokens: Tokens, delete_delay_ms: int, clock: Clock, chance: Chance

@@ -31,7 +31,7 @@ logger = logging.getLogger("controller.brokers.changes")
 
 
 class BrokerChanges:
-    """Runs on the event thread, except the watch handlers, which enqueue."""
+    """Handles the events that concern brokers. It runs on the event thread; its watch handlers only enqueue."""
 
     def __init__(
         self, core: ControllerCore, deletion: TopicDeletion, reassignment: Reassignment, widening: Widening
@@ -78,7 +78,7 @@ class BrokerChanges:
         return usable
 
     def take_over(self) -> None:
-        """At a failover: the live brokers, and how the last run of every broker began or ended."""
+        """Read the live brokers at a failover, and how the last run of every broker began or ended."""
         core = self._core
         core.context.brokers = self.read_all()
         self._read_machines()
@@ -87,7 +87,10 @@ class BrokerChanges:
             core.context.ballots.take_over(registrations, 0 if elected is None else elected[1].ctime)
 
     def _read_machines(self) -> None:
-        """A supervisor lists its brokers before they register, so no watch is needed."""
+        """Read which brokers share a machine.
+
+        A supervisor lists its brokers before they register, so no watch is needed.
+        """
         ballots = self._core.context.ballots
         ballots.may_share = self._core.config.odradek_replicas_share_machines
         try:
@@ -102,7 +105,7 @@ class BrokerChanges:
     # -- events --------------------------------------------------------------------------------------------------------
 
     def brokers_changed(self, survey: Survey | None = None) -> None:
-        """Registrations came or went below `/brokers/ids`.
+        """Handle brokers that have registered, died or bounced below `/brokers/ids`.
 
         If that concerns many partitions, nothing changes yet. The event is repeated with a survey of the busy ones.
         """
@@ -149,7 +152,10 @@ class BrokerChanges:
         self._widening.look_soon()
 
     def _announce_beside(self, brokers: Collection[int]) -> None:
-        """They have changed their release. Tell the other replicas of their partitions whether reports count now."""
+        """Tell the other replicas of these brokers' partitions whether reports count now.
+
+        Call it for brokers that have changed their release.
+        """
         context = self._core.context
         replicas = [
             PartitionReplica(item.partition, other)
@@ -163,7 +169,7 @@ class BrokerChanges:
         self._core.replicas.change(online, ReplicaStatus.ONLINE)
 
     def registration_changed(self, broker_id: int) -> None:
-        """Endpoints or features of a broker changed: everybody has to know."""
+        """Read a broker's registration again, and tell all brokers if its endpoints or features have changed."""
         core, context = self._core, self._core.context
         try:
             changed = core.zk.broker(broker_id)
@@ -191,7 +197,10 @@ class BrokerChanges:
             core.zk.delete_log_dir_events(names, core.fence)
 
     def leader_and_isr_answered(self, broker: int, response: LeaderAndIsrResponse) -> None:
-        """Partitions answered with KAFKA_STORAGE_ERROR are on a failed directory of that broker."""
+        """Handle a LeaderAndIsr response: take failed replicas offline, and process the reports that it carries.
+
+        Partitions answered with KAFKA_STORAGE_ERROR are on a failed directory of that broker.
+        """
         context = self._core.context
         if response.error_code != ErrorCode.NONE:
             logger.error("Broker %d refused LeaderAndIsr: %s", broker, ErrorCode.of(response.error_code).name)

@@ -57,7 +57,10 @@ def _has_stayed(state: PartitionState, zxid: int, epochs: Mapping[int, int]) -> 
 def _write(
     context: ControllerContext, zk: ZkClient, changes: Mapping[TopicPartition, PartitionState]
 ) -> dict[TopicPartition, int]:
-    """Those that are not as they were read, read again; it may be that only the answer to our own write was lost."""
+    """Write these states, and read again those that have changed meanwhile. Returns the zxids of the latter.
+
+    A state can also differ because only the response to our own write was lost.
+    """
     if not changes:
         return {}
     logger.info(

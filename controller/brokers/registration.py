@@ -17,10 +17,11 @@ RETRY_MS = 500
 
 
 class Reregistration:
-    """Tries until the id is free. Kafka's broker tries once, and goes on unregistered until somebody restarts it.
+    """Registers the broker again, and retries until its id is free.
 
-    `register` returns the broker epoch or raises `BrokerIdInUseError`; `again` has the event thread call `attempt`
-    once more. All methods are called on the event thread.
+    Kafka's broker tries once, and goes on unregistered until somebody restarts it. `register` returns the broker epoch
+    or raises `BrokerIdInUseError`; `again` has the event thread call `attempt` once more. All methods are called on the
+    event thread.
     """
 
     def __init__(self, register: Callable[[], int], again: Callable[[], None], scheduler: Scheduler) -> None:
@@ -31,7 +32,10 @@ class Reregistration:
         self._waits = False
 
     def attempt(self) -> int | None:
-        """The new broker epoch; None if another session holds the id, which is then tried again after `RETRY_MS`."""
+        """Try to register, and return the new broker epoch.
+
+        If another session holds the id, it returns None and schedules another attempt after `RETRY_MS`.
+        """
         self._next = None
         try:
             epoch = self._register()

@@ -41,7 +41,7 @@ class Shutdown(Series):
         self._elected: set[TopicPartition] = set()
 
     def start(self, reply: Reply[Any]) -> bool:
-        """A repeated request joins the stop that runs."""
+        """Start the shutdown, or join the one that an earlier request has started. Returns as `Series.start` does."""
         self._note_stopping()
         for other in self._core.drains.plans:
             if isinstance(other, Shutdown) and other.registration == self.registration:
@@ -50,7 +50,7 @@ class Shutdown(Series):
         return super().start(reply)
 
     def wanted(self) -> list[TopicPartition]:
-        """An earlier request may have done some of them."""
+        """Return the replicated partitions that the broker has yet to leave, also after an earlier request."""
         context, broker = self._core.context, self._broker
         self._note_stopping()
         logger.info("Shutting down broker %d", broker)
@@ -77,7 +77,10 @@ class Shutdown(Series):
         self._drained, self._elected = draining, set()
 
     def hand_over(self, partitions: list[TopicPartition]) -> None:
-        """No election is tried where no other replica runs. That is the normal end of a cluster, and no failure."""
+        """Elect new leaders for those of these partitions that the broker still leads.
+
+        No election is tried where no other replica runs. That is the normal end of a cluster, and no failure.
+        """
         machine, led = self._core.partitions, self._movable(partitions)
         results = machine.change(led, PartitionStatus.ONLINE, machine.controlled_shutdown_rule())
         self._elected.update(each for each, result in results.items() if isinstance(result, PartitionState))
@@ -121,7 +124,7 @@ class Shutdown(Series):
         )
 
     def _replicated(self, partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
-        """Those that have a replica on the broker, and other replicas too."""
+        """Return those partitions that have a replica on the broker and on another, and are not being deleted."""
         context = self._core.context
         return [
             each
@@ -138,5 +141,5 @@ class Shutdown(Series):
         return [each for each in partitions if each in led and not context.is_queued_for_deletion(each.topic)]
 
     def _movable(self, partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
-        """Those that it still leads, and of which a registered broker that is not stopping has a working replica."""
+        """Return those partitions that the broker still leads, and that have an online replica to take over."""
         return list(filter(self._core.context.online_replicas, self._still_led(partitions)))

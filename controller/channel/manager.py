@@ -43,7 +43,7 @@ class BrokerConnection(Protocol):
         ...
 
     def close(self) -> None:
-        """May be called from another thread, and then wakes `call`."""
+        """Close the connection. May be called from another thread, and then wakes `call`."""
         ...
 
 

@@ -39,7 +39,7 @@ class _Cluster(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """The default is for a controller in which no time passes."""
+    """The clocks and timers of elections. The default is for a controller in which no time passes."""
 
     now_ms: Callable[[], int] = lambda: 0
     wall_ms: Callable[[], int] = lambda: 0
@@ -51,7 +51,7 @@ class Timing:
 
 
 class Ballots:
-    """Of one term."""
+    """The replicas' reports in one controller term, from which it makes the ballots of leaderless partitions."""
 
     def __init__(self, cluster: _Cluster, timing: Timing) -> None:
         self._cluster = cluster
@@ -78,7 +78,10 @@ class Ballots:
     # -- news ----------------------------------------------------------------------------------------------------------
 
     def take_over(self, registrations: Mapping[int, Registration], zookeeper_ms: int) -> None:
-        """Waits go on where the last controller left them. `zookeeper_ms` is the time by ZooKeeper's clock."""
+        """Load the brokers' registrations at a failover, so that waits go on where the last controller left them.
+
+        `zookeeper_ms` is the time by ZooKeeper's clock.
+        """
         self.reporting, now = set(registrations), self.timing.now_ms()
         for broker, each in registrations.items():
             self._changed_ms[broker] = now - max(0, zookeeper_ms - each.stat.mtime)
@@ -120,7 +123,7 @@ class Ballots:
         return len(replicas) > 1 and self.reporting.issuperset(replicas)
 
     def of(self, partition: TopicPartition, state: PartitionState | None) -> Ballot | None:
-        """None unless the partition has no leader, and gets one by the replicas' reports."""
+        """Return a partition's ballot, or None unless it has no leader and gets one by the replicas' reports."""
         if state is None or state.leader != NO_LEADER or not self.is_guarded(partition):
             return None
         replicas, online = self._cluster.replicas(partition), self._cluster.online_replicas(partition)
@@ -179,7 +182,10 @@ class Ballots:
         return spare(isr, self.min_isr(partition), len(assignment.replicas), self.machines(assignment)) >= 0
 
     def min_isr(self, partition: TopicPartition) -> int:
-        """Too high a guess is safe: a leader that could commit despite eligible replicas asks to drop them first."""
+        """Return a partition's effective `min.insync.replicas`, which is a guess until a broker has reported it.
+
+        Too high a guess is safe: a leader that could commit despite eligible replicas asks to drop them first.
+        """
         assignment = self._cluster.assignment(partition)
         wanted = self.min_isrs.get(partition.topic, 2) or default_min_isr(self.settled_machines(assignment))
         return settled_min_isr(wanted, assignment.replicas, assignment.adding)

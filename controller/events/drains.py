@@ -79,7 +79,7 @@ class Plan:
     can_wait: ClassVar[bool] = False
 
     def partitions(self) -> Iterable[TopicPartition]:
-        """Those that may get another leader. This may refuse the request by raising."""
+        """Return the partitions that may get another leader. This may refuse the request by raising."""
         raise NotImplementedError
 
     def rule(self, states: States) -> Elections:
@@ -87,14 +87,17 @@ class Plan:
         raise NotImplementedError
 
     def begin(self, draining: Collection[TopicPartition]) -> None:
-        """Only these partitions have leaders to drain."""
+        """Learn which partitions have leaders to drain, before the drains begin."""
 
     def hand_over(self, partitions: list[TopicPartition]) -> None:
-        """It gets each draining partition at most once, and must check it again."""
+        """Elect the new leaders of partitions whose drain is over.
+
+        It gets each draining partition at most once, and must check it again.
+        """
         raise NotImplementedError
 
     def defer(self, partitions: list[TopicPartition]) -> None:
-        """A plan that `can_wait` gets the others here."""
+        """Put off the elections of partitions that have not drained. Only a plan that `can_wait` is asked to."""
         raise NotImplementedError
 
 
@@ -148,7 +151,7 @@ class Drains:
         self._outcomes = {each: meter(outcome=each.name.lower()) for each in DrainOutcome}
 
     def needed(self, partitions: Iterable[TopicPartition], rule: Rule) -> Changes:
-        """Those in which `rule` would replace a leader that can drain."""
+        """Return the leader changes of those partitions in which `rule` would replace a leader that can drain."""
         states = {each: self._context.leadership[each] for each in partitions if self._can_drain(each)}
         return {
             each: _Change(states[each].leader, states[each].leader_epoch, election.state.leader)
@@ -157,7 +160,10 @@ class Drains:
         }
 
     def begin(self, plan: Plan, reply: Reply[Any] | None = None) -> Collection[TopicPartition]:
-        """Returns the partitions that drain. If there are any, `reply` is sent after the last, or is abandoned."""
+        """Start a plan, and return the partitions that drain.
+
+        If there are any, `reply` is sent after the last, or is abandoned.
+        """
         changes = self.needed(plan.partitions(), plan.rule)
         plan.begin(changes.keys())
         if changes:
@@ -176,11 +182,14 @@ class Drains:
 
     @property
     def plans(self) -> list[Plan]:
-        """Those that wait for a broker."""
+        """The running plans, which wait for a broker."""
         return [run.plan for run in self._plans]
 
     def suspend(self, plan: Plan, reply: Reply[Any]) -> Callable[[], None]:
-        """The plan waits for something else than a drain. Any thread may call the result, which has `reply` sent."""
+        """Keep a plan running while it waits for something other than a drain.
+
+        Any thread may call the returned function, which ends the wait and has `reply` sent.
+        """
         self._plans.append(run := _Progress(plan, reply))
         return partial(self._enqueue, run, "PlanResumed", partial(self._end, run))
 
@@ -190,7 +199,7 @@ class Drains:
             run.reply.abandon()
 
     def _can_drain(self, partition: TopicPartition) -> bool:
-        """Its leader is alive, and no replica is on Apache Kafka."""
+        """Whether a partition's leader is alive, no replica is on Apache Kafka, and its topic is not being deleted."""
         context = self._context
         return (
             (state := context.leadership.get(partition)) is not None
@@ -232,13 +241,16 @@ class Drains:
         self._send(run, leaders, _LEADER, partial(self._note_leader, run, run.number))
 
     def _note_leader(self, run: _Progress, number: int, broker: int, response: LeaderAndIsrResponse) -> None:
-        """An earlier release ignores the changes, and so will not report."""
+        """Stop waiting for a leader whose response does not say that it is draining.
+
+        An earlier release ignores the changes, and so will not report.
+        """
         reports = carried(response, Reports)
         if run.number == number and not (reports is not None and reports.is_draining):
             self._settle(run, broker, dict.fromkeys(run.asked, DrainOutcome.UNKNOWN))
 
     def _settle(self, run: _Progress, broker: int, outcomes: Mapping[TopicPartition, DrainOutcome]) -> None:
-        """The leader of these partitions has done what it can."""
+        """Hand over, defer or announce again the partitions for which a leader has reported the end of its drain."""
         plan = run.plan
         reported = {each: it for each, it in run.asked.items() if it.leader == broker and each in outcomes}
         changes = self.needed(reported, plan.rule)
@@ -272,7 +284,7 @@ class Drains:
             self._end(run)
 
     def _lose(self, run: _Progress, partitions: list[TopicPartition]) -> None:
-        """A broker has not responded in time for these."""
+        """Give up the drains that a broker has not responded to in time, and defer or elect their partitions."""
         if not partitions:
             return
         for partition in partitions:
@@ -318,7 +330,7 @@ class Drains:
         self._context.ballots.timing.call_in(delay_ms, enqueue)
 
     def _enqueue(self, run: _Progress, name: str, process: Callable[[], None]) -> None:
-        """For any thread. The event does nothing once the plan is over."""
+        """Enqueue an event that does nothing once the plan is over. Any thread may call this."""
         self._put(name, run.plan.state, lambda: process() if run in self._plans else None)
 
 
@@ -327,7 +339,10 @@ def _partition(change: PlannedChange) -> TopicPartition:
 
 
 def _outcome(change: PlannedChange, waited_ms: int) -> DrainOutcome:
-    """A report may have been under way or queued for long, and a second plan finds a pause that is partly over."""
+    """Return the reported outcome of a drain, or `EXPIRED` if its pause would end before the election.
+
+    A report may have been under way or queued for long, and a second plan finds a pause that is partly over.
+    """
     if change.outcome == DrainOutcome.DRAINED and waited_ms + _ELECTION_MS > change.pause_ms:
         return DrainOutcome.EXPIRED
     return next((each for each in DrainOutcome if each == change.outcome), DrainOutcome.UNKNOWN)

@@ -111,9 +111,10 @@ class ControllerEventManager:
         waited_ns: Callable[[], int] = lambda: 0,
         workers: Workers | None = None,
     ) -> None:
-        """`on_error` is called, on the event thread, with what an event's processing raised.
+        """Create the empty queue and its metrics.
 
-        `waited_ns` tells how long the thread that asks has waited for ZooKeeper so far.
+        `on_error` is called, on the event thread, with what an event's processing raised. `waited_ns` tells how long
+        the calling thread has waited for ZooKeeper so far.
         """
         self._clock = clock
         self._on_error = on_error
@@ -182,7 +183,10 @@ class ControllerEventManager:
         event.started.wait()
 
     def call_in(self, delay_ms: int, call: Callable[[], None]) -> None:
-        """For the event thread, which makes the call between two events. A scheduler may be waiting for disks."""
+        """Have the event thread make `call` after a delay, between two events.
+
+        Only that thread may call this. It uses no scheduler, which may be waiting for disks.
+        """
         insort(self._calls, (self._clock.monotonic_ms() + delay_ms, call), key=itemgetter(0))
 
     def _work(self) -> float | None:

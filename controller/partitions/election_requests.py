@@ -54,7 +54,7 @@ _FAILED = {
 
 
 class LeaderElections:
-    """Runs on the event thread."""
+    """Runs the elections that a request, the znode or the rebalancer asks for, on the event thread."""
 
     def __init__(self, core: ControllerCore) -> None:
         self._core = core
@@ -79,7 +79,7 @@ class LeaderElections:
         """Elect `partitions`, which are of those that the znode has `asked` for."""
 
         def finish() -> None:
-            """Somebody may have deleted the znode during the drain, or have made another."""
+            """Finish the znode's request, or start over if somebody has deleted or replaced it during the drain."""
             if self._asked_in_znode() == asked:
                 self.finish_znode()
             else:

@@ -41,7 +41,7 @@ class _Wish:
 
 
 class IsrChanges:
-    """Runs on the event thread."""
+    """Handles AlterPartition requests and ISR change notifications, on the event thread."""
 
     def __init__(self, core: ControllerCore, reassignment: Reassignment) -> None:
         self._core = core
@@ -102,7 +102,7 @@ class IsrChanges:
         return context.ballots.successor(partition, context.leadership[partition], wanted)
 
     def after_alter_partition(self, response: AlterPartitionResponse, version: int) -> None:
-        """Once the answer is out: successful partitions may have completed their reassignment."""
+        """Complete the reassignments that the accepted ISR changes allow. Call it once the response is sent."""
         successful: list[TopicPartition] = []
         for topic in response.topics:
             name = topic.topic_name if version < 2 else self._core.context.topic_names.get(topic.topic_id)
@@ -183,7 +183,7 @@ class IsrChanges:
 
 
 def _content(state: PartitionState) -> tuple[object, ...]:
-    """Equal for a repeat of what was applied already; the order of the ISR counts."""
+    """Return the fields by which a repeat of an applied change is recognized. The order of the ISR counts."""
     return state.leader, state.leader_epoch, state.isr, state.recovery_state
 
 

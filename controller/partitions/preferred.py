@@ -29,19 +29,19 @@ class _Preferred(Series):
         return self._core.partitions.preferred_rule()(states)
 
     def begin(self, draining: Collection[TopicPartition]) -> None:
-        """Things may have changed since the first portion."""
+        """Elect at once those of the portion that no longer need a drain."""
         if others := [each for each in self.portion if each not in draining]:
             self.hand_over(others)
 
     def _needing_drains(self, partitions: Sequence[TopicPartition]) -> list[TopicPartition]:
-        """The others are elected at once."""
+        """Return the partitions that need a drain, and elect the others at once."""
         draining = self._core.drains.needed(partitions, self.rule)
         self.hand_over([each for each in partitions if each not in draining])
         return list(draining)
 
 
 class PreferredElection(_Preferred, Generic[R]):
-    """A requested one. `elect` checks and elects partitions at once."""
+    """A preferred leader election that somebody has requested. `elect` checks and elects partitions at once."""
 
     state = ControllerState.MANUAL_LEADER_BALANCE
 
@@ -58,7 +58,7 @@ class PreferredElection(_Preferred, Generic[R]):
 
 
 class Rebalance(_Preferred):
-    """The automatic one."""
+    """The automatic rebalance of leaders to their preferred replicas."""
 
     state = ControllerState.AUTO_LEADER_BALANCE
     can_wait = True

@@ -151,7 +151,7 @@ class Reassignment:
         self.complete_ready([partition])
 
     def complete_ready(self, partitions: Iterable[TopicPartition]) -> None:
-        """Their ISRs changed: those that are moving enter phase B if the whole target is in it."""
+        """Complete the moves of those partitions whose ISR now has the whole target (phase B)."""
         self._advance(self._ready_of(partitions))
 
     def _ready_of(self, partitions: Iterable[TopicPartition]) -> _Moves:
@@ -159,7 +159,7 @@ class Reassignment:
         return self._ready({each: context.assignment(each) for each in partitions if each in context.reassigning})
 
     def isr_changed(self, partition: TopicPartition) -> None:
-        """The watched state znode of a moving partition changed (IBP before AlterPartition)."""
+        """Complete a move if possible, when its watched state znode changes (IBP before AlterPartition)."""
         self.maybe_complete(partition)
 
     def running(self, wanted: Collection[TopicPartition] | None) -> dict[TopicPartition, ReplicaAssignment]:
@@ -224,7 +224,7 @@ class Reassignment:
         return state is not None and set(state.isr) <= unneeded
 
     def _ready(self, moves: _Moves) -> _Moves:
-        """Those that may enter phase B."""
+        """Return the moves that may enter phase B, by their current states in ZooKeeper."""
         states = self._core.zk.partition_states(list(moves)) if moves else {}
         return {each: move for each, move in moves.items() if self._is_complete(each, move, states.get(each))}
 
@@ -240,7 +240,10 @@ class Reassignment:
     # -- the phases ----------------------------------------------------------------------------------------------------
 
     def _advance(self, moves: _Moves) -> dict[TopicPartition, Exception]:
-        """Returns the partitions whose topic's znode could not be written. The others go on without them."""
+        """Take these moves through phase U, and then A or B.
+
+        Returns the partitions whose topic's znode could not be written. The others go on without them.
+        """
         self._deletion.mark_ineligible({each.topic for each in moves}, "topic reassignment in progress")
         failed = self._update_assignments(moves)
         moves = {each: move for each, move in moves.items() if each not in failed}
@@ -259,7 +262,7 @@ class Reassignment:
             self._finish(moves)
 
     def _update_assignments(self, moves: _Moves) -> dict[TopicPartition, Exception]:
-        """Phase U."""
+        """Write the moves' assignments and stop unneeded replicas (phase U). Returns the partitions that failed."""
         context, partitions = self._core.context, self._core.partitions
         changed = {each: move for each, move in moves.items() if context.assignment(each) != move}
         dropped: list[PartitionReplica] = []
@@ -283,7 +286,7 @@ class Reassignment:
         return failed
 
     def _begin_copying(self, moves: _Moves) -> None:
-        """Phase A."""
+        """Raise the leader epochs and create the adding replicas (phase A)."""
         self._raise_leader_epochs(moves)
         self._core.replicas.change(
             [item for item in _adding(moves) if self._core.context.replica_state(item) is ReplicaStatus.NON_EXISTENT],
@@ -291,7 +294,7 @@ class Reassignment:
         )
 
     def _finish(self, moves: _Moves) -> dict[TopicPartition, Exception]:
-        """Phase B."""
+        """Make each target the assignment and delete the old replicas (phase B). Returns the partitions that failed."""
         core = self._core
         core.replicas.change(_adding(moves), ReplicaStatus.ONLINE)
         targets = {each: ReplicaAssignment(move.target) for each, move in moves.items()}
@@ -346,7 +349,7 @@ class Reassignment:
         return done
 
     def _stop_replicas(self, replicas: Sequence[PartitionReplica]) -> None:
-        """Out of the ISR, stopped and deleted, without waiting for the brokers."""
+        """Take replicas out of the ISR, and stop and delete them, without waiting for the brokers."""
         for status in (
             ReplicaStatus.OFFLINE,
             ReplicaStatus.DELETION_STARTED,
@@ -356,7 +359,7 @@ class Reassignment:
             self._core.replicas.change(replicas, status)
 
     def _write_assignments(self, moves: _Moves) -> dict[TopicPartition, Exception]:
-        """One write for each topic. Returns the partitions of those that failed."""
+        """Write the assignments to ZooKeeper, once for each topic. Returns the partitions of the topics that failed."""
         by_topic: dict[str, dict[int, ReplicaAssignment]] = {}
         for partition, assignment in moves.items():
             by_topic.setdefault(partition.topic, {})[partition.partition] = assignment
@@ -401,5 +404,5 @@ def _adding(moves: _Moves) -> list[PartitionReplica]:
 
 
 def _with_assignments(known: Mapping[int, ReplicaAssignment], stored: TopicZnode) -> TopicZnode:
-    """`stored` may have partitions that were added a moment ago."""
+    """Return `stored` with the `known` assignments, keeping partitions that were added a moment ago."""
     return TopicZnode(stored.topic_id, {**stored.assignment, **known})

@@ -29,7 +29,10 @@ _VALID_MS: Final = 5_000
 
 
 def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, reports: Reports | None) -> None:
-    """Runs on the event thread. A report of an earlier broker epoch or leader epoch is ignored: a newer one follows."""
+    """Record a broker's reports on its replicas, and make the ISR changes and elections that they call for.
+
+    It runs on the event thread. A report of an earlier broker epoch or leader epoch is ignored: a newer one follows.
+    """
     context = core.context
     if reports is None or broker not in context.brokers or context.brokers[broker].epoch != reports.broker_epoch:
         return
@@ -120,7 +123,10 @@ def _to_remove(
 
 
 def _remove_from_isr(core: ControllerCore, replicas: list[PartitionReplica]) -> None:
-    """As if each had restarted, except that a leader has no successor until the replicas have reported."""
+    """Remove replicas from their ISRs as if each had restarted.
+
+    A leader among them has no successor until the replicas have reported.
+    """
     context = core.context
     led = [each.partition for each in replicas if context.leadership[each.partition].leader == each.replica]
     core.partitions.change(led, PartitionStatus.OFFLINE)
@@ -144,7 +150,7 @@ def _take_stalls(core: ControllerCore, broker: int, stalled: Collection[TopicPar
     ballots.stalls[broker] = now, frozenset(stalled)
 
     def responsive(partition: TopicPartition, state: PartitionState) -> list[int]:
-        """Members of the ISR, in the order of the assignment."""
+        """Return the online ISR members whose disks have not stalled, in the order of the assignment."""
         able = context.online_replicas(partition) - {
             each for each, (_, it) in ballots.stalls.items() if partition in it
         }

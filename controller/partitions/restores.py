@@ -62,7 +62,7 @@ def _void_marked(core: ControllerCore, partitions: Collection[TopicPartition]) -
 
 
 def void_reported(core: ControllerCore, broker: int, partitions: Collection[TopicPartition]) -> None:
-    """`broker` has reported that its logs are newer than these states. The replicas are told, and report."""
+    """Void the states that `broker` has reported to be older than its logs. The replicas are told, and report."""
     if partitions:
         end_youth(core, core.context.young)
     _void(core, partitions, f"ZooKeeper is older than the data of broker {broker}", is_declared=False)
@@ -79,7 +79,7 @@ def _announce(core: ControllerCore, partitions: Collection[TopicPartition]) -> N
 def _void(
     core: ControllerCore, partitions: Collection[TopicPartition], reason: str, *, is_declared: bool
 ) -> list[TopicPartition]:
-    """Returns the partitions whose states could not be written."""
+    """Write the voided states of these partitions, and return those that could not be written."""
     context, left, failed = core.context, sorted(partitions), {}
     if left:
         logger.warning(

@@ -217,7 +217,10 @@ class ReplicaStateMachine:
         return retry
 
     def _without(self, brokers: Collection[int], partition: TopicPartition, state: PartitionState) -> PartitionState:
-        """The members leave one after another, although one write has the result."""
+        """Return the state with `brokers` out of the ISR, except for its last member.
+
+        The members leave one after another, although one write has the result.
+        """
         for broker in brokers:
             if broker in state.isr:
                 # The last member stays, since Kafka's controller elects nobody else.

@@ -24,7 +24,7 @@ logger = logging.getLogger("controller.topics.changes")
 
 
 class TopicChanges:
-    """Runs on the event thread, except the watch handlers, which enqueue."""
+    """Handles the events that concern topics. It runs on the event thread; its watch handlers only enqueue."""
 
     def __init__(self, core: ControllerCore) -> None:
         self._core = core
@@ -62,7 +62,7 @@ class TopicChanges:
     # -- events --------------------------------------------------------------------------------------------------------
 
     def topics_changed(self) -> None:
-        """Topics came or went below `/brokers/topics`."""
+        """Create the partitions of new topics below `/brokers/topics`, and forget the topics that are gone."""
         context = self._core.context
         current = self._core.zk.topic_names()
         new = sorted(current - context.topics)
@@ -103,7 +103,7 @@ class TopicChanges:
         self._create_partitions(added)
 
     def deletion_requested(self, deletion: TopicDeletion) -> None:
-        """`/admin/delete_topics` has (new) entries."""
+        """Start deleting the topics in `/admin/delete_topics`, and remove the requests that cannot be met."""
         core, context = self._core, self._core.context
         asked = core.zk.topics_to_delete()
         unknown = sorted(asked - context.topics)

@@ -71,7 +71,7 @@ class TopicDeletion:
             self.resume()
 
     def resume_for(self, topics: Iterable[str]) -> None:
-        """What made these topics wait is over."""
+        """Resume the deletion of these topics, because what made them wait is over."""
         context = self._core.context
         waiting = set(topics) & context.topics_to_delete
         if waiting:
@@ -86,7 +86,7 @@ class TopicDeletion:
             logger.info("Deletion of %s is postponed: %s", sorted(waiting), reason)
 
     def fail_replicas(self, replicas: Iterable[PartitionReplica]) -> None:
-        """These replicas could not be deleted, or went offline meanwhile."""
+        """Postpone the deletion of replicas that could not be deleted, or that went offline meanwhile."""
         context = self._core.context
         failed = [item for item in replicas if context.is_queued_for_deletion(item.partition.topic)]
         if failed:
@@ -97,7 +97,7 @@ class TopicDeletion:
             self.resume()
 
     def complete_replicas(self, replicas: Iterable[PartitionReplica]) -> None:
-        """Brokers confirmed the deletion of these replicas."""
+        """Record that brokers have confirmed the deletion of these replicas, and resume."""
         context = self._core.context
         deleted = [item for item in replicas if context.is_queued_for_deletion(item.partition.topic)]
         self._core.replicas.change(deleted, ReplicaStatus.DELETION_SUCCESSFUL)
@@ -132,7 +132,10 @@ class TopicDeletion:
             self.complete_replicas(sorted(untold))
 
     def _postpone(self, replicas: list[PartitionReplica]) -> None:
-        """Those of a stopping broker are still online if its stop has yet to come to them."""
+        """Mark replicas as ineligible for deletion, after taking them offline.
+
+        Those of a stopping broker are still online if its stop has yet to come to them.
+        """
         context, machine = self._core.context, self._core.replicas
         machine.change(
             [each for each in replicas if context.replica_state(each) is ReplicaStatus.ONLINE], ReplicaStatus.OFFLINE

@@ -139,7 +139,10 @@ class ClusterMetadata:
         return read_origins(self.client, topics)
 
     def missing(self, partitions: Iterable[Partition], topic_ids: Mapping[str, bytes]) -> set[Partition]:
-        """Those that do not exist, or whose topic no longer has the given id, in every response for a few seconds."""
+        """Return the partitions that do not exist, or whose topic no longer has the given id.
+
+        That must hold in every response for a few seconds.
+        """
         return set(missing_partitions(self._topics, self._clock, map(TopicPartition._make, partitions), topic_ids))
 
     def broker(self, topic: str, partition: int, preferred: int | None) -> BrokerAddress:
@@ -210,7 +213,7 @@ class ClusterMetadata:
             pause(self._clock, _MOVE_BACKOFF_MS)
 
     def group_commits(self) -> GroupCommits | None:
-        """Who commits to the query's group, if it has one. With connections of its own, which give up soon."""
+        """Return the committer for the query's group, if it has one. Its own connections give up soon."""
         group = self._options.group_id
         if group is None:
             return None
@@ -218,7 +221,7 @@ class ClusterMetadata:
         return GroupCommits(self._for_group, group, self._clock)
 
     def _list_offsets(self, wanted: Mapping[Partition, int], *, committed: bool = False) -> dict[Partition, int]:
-        """Raises ApiError or OSError, the last one."""
+        """Look up offsets by ListOffsets, with retries. Raises the last ApiError or OSError."""
         options = self._options
         found, failures = find_offsets(
             self.client,
@@ -246,7 +249,7 @@ class ClusterMetadata:
 
 @contextlib.contextmanager
 def metadata_of_task(options: ReadOptions) -> Iterator[ClusterMetadata]:
-    """Over the connections that this worker keeps between its tasks."""
+    """Yield a task's `ClusterMetadata`, over the connections that this worker keeps between its tasks."""
     access = options.bootstrap_servers or required_bootstrap({}), options.client_id, options.security
     with clients.borrowed(options.client, *access, TOPIC_PATIENCE_MS, options.receive_buffer_bytes) as client:
         yield ClusterMetadata(options, client=client)

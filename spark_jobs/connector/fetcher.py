@@ -56,8 +56,11 @@ class PartitionFetcher:
         leader: BrokerAddress | None = None,
         topic_id: bytes | None = None,
     ) -> None:
-        """``leader`` is tried first; metadata is asked for when it is None or does not lead any more. With
-        ``topic_id``, a topic that was recreated under the same name counts as deleted."""
+        """Prepare to fetch a range.
+
+        ``leader`` is tried first; metadata is asked for when it is None or does not lead any more. With ``topic_id``, a
+        topic that was recreated under the same name counts as deleted.
+        """
         self._cluster = cluster
         self._options = options
         self._range = range_
@@ -143,7 +146,10 @@ class PartitionFetcher:
         return self._cluster.log_ends([self._partition])[self._partition]
 
     def _await_transaction(self, first_offset: int) -> None:
-        """A run with `read_uncommitted` has planned the range. No timeout applies, as the transaction has its own."""
+        """Keep waiting for an open transaction within the range, and warn of it if it lasts.
+
+        A run with `read_uncommitted` has planned the range. No timeout applies, as the transaction has its own.
+        """
         self._stalled_since_ms = None
         if self._held.is_new(self._partition):
             warn_of({self._partition: first_offset})

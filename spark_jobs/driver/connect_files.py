@@ -151,6 +151,9 @@ class _ServerFiles:
 
 
 def _checksum_file(name: str) -> str:
-    """Hadoop's local file system keeps one beside each file, and rejects a file that a stale one does not match."""
+    """Return the name of a file's `.crc` file.
+
+    Hadoop's local file system keeps one beside each file, and rejects a file that a stale one does not match.
+    """
     directory, file = posixpath.split(name)
     return posixpath.join(directory, f".{file}.crc")

@@ -61,7 +61,10 @@ def uses_executors(job: str) -> bool:
 
 
 def prepare_executors(context: Any, job: str) -> list[str]:
-    """Returns what to tell the user. Raises click.ClickException, or Spark's error if no Python runs there."""
+    """Send Odradek to the executors, check their Python, and return the warnings for the user.
+
+    Raises click.ClickException, or Spark's error if no Python runs there.
+    """
     from odradek.spark_jobs.connector.patches.py_files import sent_archive
 
     notes = []
@@ -88,7 +91,10 @@ def python_trouble(error: Exception) -> str | None:
 
 
 def _zip(directory: Path) -> str:
-    """Spark refuses a second file of the same name, so this one has a name that users do not give theirs."""
+    """Build the zip with the spare Odradek for executors, and return its path.
+
+    Spark refuses a second file of the same name, so this one has a name that users do not give theirs.
+    """
     target = directory / f"odradek-{VERSION}-job.zip"
     if (archive := own_archive()) is None:
         build_zip(Path(archive := str(directory / "odradek.zip")))
@@ -100,13 +106,19 @@ def _zip(directory: Path) -> str:
 
 
 def _reports(context: Any, modules: Sequence[str]) -> list[dict[str, Any]]:
-    """A task for each core reaches all executors that are registered now."""
+    """Run the `_inspector` on the executors, and return its reports.
+
+    A task for each core reaches all executors that are registered now.
+    """
     tasks = min(context.defaultParallelism, _MAX_TASKS)
     return list(context.parallelize(range(tasks), tasks).map(_inspector(modules, list(FOR_RECORDS))).collect())
 
 
 def _inspector(modules: Sequence[str], libraries: Sequence[str]) -> Callable[[int], dict[str, Any]]:
-    """The task is pickled with its code, and must not refer to anything of Odradek's."""
+    """Return a task that reports an executor's Python, its Odradek version and its missing modules.
+
+    The task is pickled with its code, and must not refer to anything of Odradek's.
+    """
 
     def inspect(_: int) -> dict[str, Any]:
         import importlib.util

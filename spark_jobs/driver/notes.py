@@ -17,12 +17,15 @@ class Notes:
         self._directory = directory
 
     def read(self) -> dict[str, Any]:
-        """Empty if none was written."""
+        """Return the latest version, or an empty document if none was written."""
         numbers = self._numbers()
         return dict(json.loads(self._files.read(self._name(numbers[-1])))) if numbers else {}
 
     def write(self, document: Mapping[str, Any]) -> None:
-        """The previous version stays, because a reader may just have listed it."""
+        """Store a new version and delete the old ones.
+
+        The previous version stays, because a reader may just have listed it.
+        """
         numbers = self._numbers()
         self._files.write(self._name(max(numbers, default=-1) + 1), json.dumps(document))
         self._files.change([], [self._name(each) for each in numbers[:-1]])

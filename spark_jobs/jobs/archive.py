@@ -47,7 +47,10 @@ class Archive:
     """The files of one archive. Every change is a manifest, applied completely or not at all."""
 
     def __init__(self, spark: Any, path: str, query: str = "") -> None:
-        """``query`` is the id of the query that writes, within which alone a batch's number is unique."""
+        """Open the archive at a path.
+
+        ``query`` is the id of the query that writes, within which alone a batch's number is unique.
+        """
         self._spark = spark
         self._query = query
         self.files = Files(spark, path.rstrip("/"))
@@ -151,7 +154,10 @@ class Archive:
         into: str | None = None,
         inspect: Callable[[Any], None] | None = None,
     ) -> int:
-        """``into`` is the directory of all rows; by default the partition columns decide."""
+        """Stage a frame's files, and move them into the archive by a manifest. Returns their number.
+
+        ``into`` is the directory of all rows; by default the partition columns decide.
+        """
         staged = f"{STAGING}/{name}"
         writer = frame.write.mode("overwrite")
         (writer if into else writer.partitionBy(*PARTITIONS)).parquet(f"{self._path}/{staged}")
@@ -173,7 +179,10 @@ class Archive:
         return len(moves)
 
     def _apply(self, manifest: str) -> None:
-        """May be repeated: a file that is not there has been moved or deleted already."""
+        """Make the moves and deletions of a manifest, and mark it as done.
+
+        It may be repeated: a file that is not there has been moved or deleted already.
+        """
         changes = json.loads(self.files.read(manifest))
         self.files.change(changes["move"], changes["delete"])
         self.files.change([[manifest, f"{DONE}/{file_name(manifest)}"]], [])
@@ -204,7 +213,10 @@ def open_archive(spark: Any, path: str, kind: str | None = None) -> Archive | De
 
 
 def with_settings(launch: Launch, path: str, kind: str | None) -> Launch:
-    """With the jars and settings of Delta Lake and S3. A Delta archive on another machine needs ``kind``."""
+    """Return the launch with the jars and settings of Delta Lake and S3, as far as the archive needs them.
+
+    A Delta archive on another machine needs ``kind``.
+    """
     is_delta = kind == DELTA or Path(path.removeprefix("file://"), LOG).is_dir()
     return with_jars(launch, path, DELTA if is_delta else None)
 
@@ -263,7 +275,7 @@ def _write_batch(path: str, is_delta: bool, registry: RegistryAdmin | None, fram
 
 
 def _whole(records: Any) -> Any:
-    """With nulls for the columns that the source's options have left out."""
+    """Return the records with nulls for the columns that the source's options have left out."""
     from pyspark.sql import functions as f
 
     kinds = {"key": "binary", "value": "binary", "headers": "array<struct<key:string,value:binary>>"}

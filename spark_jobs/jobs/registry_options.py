@@ -44,7 +44,7 @@ def context_option(function: F) -> F:
 def login_of(
     registry_user: str | None = None, registry_ca: str | None = None, registry_context: str | None = None
 ) -> Login:
-    """From the options, and else from the environment."""
+    """Build a registry login from the options, and else from the environment."""
     user = registry_user or os.environ.get("ODRADEK_REGISTRY_USER") or None
     password = os.environ.get(_PASSWORD_VARIABLE) if user else None
     ca = registry_ca or os.environ.get("ODRADEK_REGISTRY_CA") or None

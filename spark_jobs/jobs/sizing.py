@@ -36,7 +36,7 @@ _FOR_LARGE_RECORDS = {
 
 
 def shuffle_partitions(total_bytes: int, cores: int) -> int:
-    """At least one a core, as long as tasks are not larger than TASK_BYTES."""
+    """Return the number of shuffle partitions: one for each core, or more to keep tasks within TASK_BYTES."""
     return max(1, min(MAX_PARTITIONS, max(cores, -(-total_bytes // TASK_BYTES))))
 
 

@@ -54,7 +54,7 @@ class ClientSettings:
 
     @property
     def lookup_timeout_ms(self) -> int:
-        """The connector gives each of its attempts at a lookup the whole API timeout."""
+        """The time limit of a lookup. The connector gives each of its attempts at a lookup the whole API timeout."""
         return self.api_timeout_ms * max(1, self.lookup_attempts)
 
     def open(
@@ -134,7 +134,10 @@ def socket_wrapper(security: ClientSecurity, clock: Clock) -> SocketWrapper | No
 
 
 def resolved_security(security: ClientSecurity) -> ClientSecurity:
-    """With the values that its placeholders and its JAAS file have now, on this machine. Raises OptionError."""
+    """Return the settings with the values that their placeholders and JAAS file have now, on this machine.
+
+    Raises OptionError.
+    """
     try:
         return ClientSecurity(tuple(with_jvm_login(resolve(dict(security.properties), parse_properties)).items()))
     except ValueError as error:

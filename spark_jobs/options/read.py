@@ -272,7 +272,10 @@ def _assignment(text: str) -> dict[str, tuple[int, ...]]:
 
 
 def _limit(given: Mapping[str, str], side: str, default: Edge) -> Limit:
-    """Precedence: one timestamp for all, then timestamps by partition, then offsets."""
+    """Parse the starting or the ending options.
+
+    One timestamp for all takes precedence, then timestamps by partition, then offsets.
+    """
     single = given.get(f"{side}timestamp")
     if single is not None:
         return ByTimestamp({}, _timestamp(single, f"{side}Timestamp"))

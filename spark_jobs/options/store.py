@@ -22,7 +22,10 @@ DEFAULT_SPLIT_BYTES = 64 << 20
 
 @dataclass(frozen=True, slots=True)
 class StoreOptions:
-    """Placeholders stay in `properties`: each executor resolves them, so no resolved secret travels."""
+    """The validated options of a tiered store.
+
+    Placeholders stay in `properties`: each executor resolves them, so no resolved secret travels.
+    """
 
     properties: Mapping[str, str] = field(repr=False)
     split_bytes: int
@@ -31,7 +34,7 @@ class StoreOptions:
 
     @classmethod
     def parse(cls, given: Mapping[str, str]) -> StoreOptions:
-        """From lower-cased options, of which at least one is of this module. Raises OptionError, without secrets."""
+        """Parse lower-cased options, of which at least one is of this module. Raises OptionError, without secrets."""
         if SETTING not in given:
             stray = min(name for name in given if name.startswith("odradek.remote."))
             raise OptionError(f"option {stray} needs {SETTING}")

@@ -51,7 +51,10 @@ class WriteOptions:
 
     @property
     def coordinator_timeout_ms(self) -> int:
-        """By default, a transaction outlasts the same outage as its records."""
+        """How long to retry a request to a coordinator.
+
+        By default, a transaction outlasts the same outage as its records.
+        """
         return self.max_block_ms if self.has_max_block else max(self.max_block_ms, self.delivery_timeout_ms)
 
     @classmethod

@@ -63,7 +63,10 @@ def gather(data: memoryview, edges: Int64s) -> pa.Array:
 
 
 def headers_column(data: memoryview, headers: Int64s) -> pa.Array:
-    """From each record's position and count of headers. A record without any is null, as in Spark's connector."""
+    """Build the headers column from each record's position and count of headers.
+
+    A record without any is null, as in Spark's connector.
+    """
     offsets = np.zeros(len(headers) + 1, np.int32)
     np.cumsum(headers[:, 1], out=offsets[1:])
     names, contents = np.empty((2, offsets[-1], 2), np.int64)

@@ -159,7 +159,7 @@ class Decoder:
             raise self._corrupt(int(row[batch_table.BASE_OFFSET]), str(error)) from error
 
     def _mixed(self, view: memoryview, table: Int64s) -> Iterator[pa.RecordBatch]:
-        """A record set with magic 0 or 1 in it: batch by batch, in order."""
+        """Decode a record set that has magic 0 or 1 in it, batch by batch and in order."""
         for index in range(len(table)):
             if table[index, batch_table.MAGIC] < 2:
                 yield from self._legacy(view, table[index])
@@ -167,7 +167,7 @@ class Decoder:
                 yield from self._batches(view, table[index : index + 1], self.next_offset)
 
     def _batches(self, view: memoryview, rows: Int64s, first: int) -> Iterator[pa.RecordBatch]:
-        """Data batches of magic 2; those outside the range or without records are left out."""
+        """Decode data batches of magic 2, leaving out those outside the range or without records."""
         last_offsets = rows[:, batch_table.BASE_OFFSET] + rows[:, batch_table.LAST_OFFSET_DELTA]
         inside = (
             (last_offsets >= first)
@@ -211,7 +211,7 @@ class Decoder:
     def _rows(
         self, data: memoryview, rows: Int64s, starts: Int64s, ends: Int64s, first: int
     ) -> Iterator[pa.RecordBatch]:
-        """The records of these batches lie in `data` between `starts` and `ends`, which ascend."""
+        """Decode the records of these batches, which lie in `data` between the ascending `starts` and `ends`."""
         counts, bases = rows[:, batch_table.COUNT], rows[:, batch_table.BASE_OFFSET]
         # A count that cannot be true is refused before anything is allocated.
         lies = (counts < 0) | (counts * _MIN_RECORD_BYTES > ends - starts)
@@ -251,7 +251,7 @@ class Decoder:
         return with_header(pa.RecordBatch.from_arrays(arrays, schema=self._schema), numbers[:, 1])
 
     def _legacy(self, view: memoryview, row: Any) -> Iterator[pa.RecordBatch]:
-        """Magic 0 and 1: rare, so record by record."""
+        """Decode an entry of magic 0 or 1. These are rare, so it goes record by record."""
         position = int(row[batch_table.POSITION])
         entry = LegacyBatch(view[position : position + int(row[batch_table.SIZE])])
         try:

@@ -30,7 +30,7 @@ class Slices:
 
     @classmethod
     def of(cls, array: pa.Array) -> Slices:
-        """From a string or binary array, without a copy of the bytes."""
+        """Wrap a string or binary array, without a copy of the bytes."""
         count = len(array)
         if not count or array.null_count == count:
             return cls.nulls(count)
@@ -46,7 +46,7 @@ class Slices:
 
     @classmethod
     def nulls(cls, count: int) -> Slices:
-        """All null."""
+        """Return `count` null values."""
         return cls(memoryview(b""), np.tile(np.array([0, -1], np.int64), (count, 1)))
 
     def fields(self) -> Fields:
@@ -69,7 +69,10 @@ class Headers:
 
     @classmethod
     def of(cls, array: pa.Array | None, count: int) -> Headers:
-        """From ``list<struct<key: string, value: binary>>``; null lists and None are no headers. Raises RowError."""
+        """Wrap a ``list<struct<key: string, value: binary>>`` array.
+
+        Null lists and None are no headers. Raises RowError.
+        """
         if array is None or array.null_count == count:
             return cls(np.zeros((count, 2), np.int64), Slices.nulls(0), Slices.nulls(0))
         offsets = array.offsets.to_numpy(zero_copy_only=False).astype(np.int64)

@@ -323,7 +323,10 @@ def _converted(frame: DataFrame, work: Any, kind: Any) -> tuple[DataFrame, str, 
 
 
 def _named(name: str) -> str:
-    """No Column, for each of which PySpark records the caller's stack. Nor is it SQL, where ``${...}`` is expanded."""
+    """Quote a column's name, for use in place of a Column or of SQL.
+
+    PySpark records the caller's stack for each Column, and ``${...}`` is expanded in SQL.
+    """
     return f"`{name.replace('`', '``')}`"
 
 
@@ -340,7 +343,10 @@ def _check_originals(frame: DataFrame, column: str) -> None:
 
 
 def _observed(frame: DataFrame, metrics: str | Observation, target: str, *counts: Any) -> DataFrame:
-    """Spark allows a name for metrics only once in a query, and only its analysis reveals which are taken."""
+    """Observe the counts under `metrics`, extending a default name with `target` until it is free.
+
+    Spark allows a name for metrics only once in a query, and only its analysis reveals which are taken.
+    """
     from pyspark.errors import AnalysisException
 
     if not isinstance(metrics, str) or metrics not in (METRICS, _WRITE_METRICS):

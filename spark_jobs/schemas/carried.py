@@ -12,7 +12,7 @@ MAX_DEPTH = 60
 
 
 def check_carried(what: str, kind: pa.DataType) -> None:
-    """Raises UnsupportedSchemaError."""
+    """Raise UnsupportedSchemaError for a type that is too deep, or has a repeated field name or one with NUL."""
     level = [("", kind)]
     for _ in range(MAX_DEPTH):
         for path, each in level:

@@ -91,7 +91,7 @@ class ColumnWork:
     """In Spark's plans."""
 
     def _by_batch(self, batches: Iterator[pa.RecordBatch]) -> Iterator[tuple[pa.RecordBatch, pa.Array, dict[int, str]]]:
-        """Each with its results, and its errors by row."""
+        """Yield each batch with its results, and its errors by row."""
         raise NotImplementedError
 
     def _failure(self, text: str) -> Exception:
@@ -159,7 +159,7 @@ class ColumnWork:
 
 @dataclass
 class Decode(ColumnWork):
-    """Given to ``mapInArrow``; everything that executors need travels in it."""
+    """Decodes a column in ``mapInArrow``. Everything that executors need travels in it."""
 
     registry: Registry
     reader: Schema
@@ -181,7 +181,7 @@ class Decode(ColumnWork):
         return dead_letter_batch(batch, self.column, errors)
 
     def _by_batch(self, batches: Iterator[pa.RecordBatch]) -> Iterator[tuple[pa.RecordBatch, pa.Array, dict[int, str]]]:
-        """Each with its values and errors.
+        """Yield each batch with its decoded values and its errors by row.
 
         Each schema has a cost for every run, and each batch of a run takes memory. So a run has as many batches as the
         run before had schemas, up to a few.
@@ -296,7 +296,7 @@ def _is_headers(kind: pa.DataType) -> bool:
 
 @functools.lru_cache(maxsize=_MAX_PROGRAMS)
 def _program(decoder: Any, writer: Schema) -> Program | None:
-    """None for a schema that is read only row by row. Raises UnsupportedSchemaError."""
+    """Return a writer schema's program, or None if it is read only row by row. Raises UnsupportedSchemaError."""
     return cast("Program | None", decoder.program(writer))
 
 

@@ -47,7 +47,10 @@ class _OnceReached(Patience):
 
 
 def open_for_query(place: str, *, outage_timeout_ms: int = OUTAGE_TIMEOUT_MS, **client: Any) -> Registry:
-    """The other arguments are those of `open_registry`. Raises RegistryError and ValueError."""
+    """Open a registry that waits up to `outage_timeout_ms` for a server that it has reached before.
+
+    The other arguments are those of `open_registry`. Raises RegistryError and ValueError.
+    """
     if not isinstance(outage_timeout_ms, int) or outage_timeout_ms < 0:
         raise ValueError(f"outage_timeout_ms is {outage_timeout_ms!r}; expected a whole number, 0 or more")
     found = open_registry(place, **client)

@@ -37,7 +37,10 @@ ROWS, OFFSETS = "rows", "offsets"
 
 @dataclass(frozen=True, slots=True)
 class Letters:
-    """Records before ``until`` may have dead letters already, at or after ``since`` in the dead-letter topic."""
+    """Where dead letters may exist already.
+
+    Records before ``until`` may have dead letters already, at or after ``since`` in the dead-letter topic.
+    """
 
     since: Position
     until: Position
@@ -53,7 +56,10 @@ class Letters:
 
 @dataclass(frozen=True, slots=True)
 class Note:
-    """The table has reached ``position``, which is None before its first batch. If open, it may be further."""
+    """The progress that a table stores beside its commits.
+
+    The table has reached ``position``, which is None before its first batch. If open, it may be further.
+    """
 
     position: Position | None = None
     is_open: bool = False

@@ -43,7 +43,10 @@ _RECORDS_PER_TASK = 10_000
 
 
 class Tail(NamedTuple):
-    """``schema`` is the table's with the new fields of the accepted records, which ``rows`` has."""
+    """The records after a table's offsets, as its rows.
+
+    ``schema`` is the table's with the new fields of the accepted records, which ``rows`` has.
+    """
 
     schema: Any
     rows: Any
@@ -51,7 +54,7 @@ class Tail(NamedTuple):
 
 
 def read_tail(spark: Any, options: ReadOptions, work: list[Any], values: Decoding, table: Table, schema: Any) -> Tail:
-    """Of the source's tasks `work`, for a table with this schema. Raises click.ClickException."""
+    """Read the source's tasks `work` as rows of a table with this schema. Raises click.ClickException."""
     layout = layout_of(table)
     if layout.has_schema_columns:
         schema = c.merged(schema, t.StructType([t.StructField(name, t.StringType()) for name in c.SCHEMA_COLUMNS]))
@@ -113,7 +116,10 @@ def _work(values: JsonValues | RegistryValues, number: int, layout: Layout | Non
 
 
 def _plan(values: Decoding, number: int, layout: Layout) -> _Plan | None:
-    """Raises RegistryError, MissingPackageError and click.ClickException."""
+    """Plan the columns for one schema id, or return None if it is unknown or cannot be stored.
+
+    Raises RegistryError, MissingPackageError and click.ClickException.
+    """
     if isinstance(values, RawValues):
         return _Plan(layout.root, pa.struct([("value", pa.binary())]))
     try:
@@ -164,7 +170,7 @@ class _Group:
 
 @dataclass
 class _Report:
-    """Of one task. ``values`` counts the records other than tombstones."""
+    """What one task has read. ``values`` counts the records other than tombstones."""
 
     groups: dict[int, _Group] = field(default_factory=dict)
     values: int = 0
@@ -172,7 +178,7 @@ class _Report:
 
 @dataclass(frozen=True)
 class _Job:
-    """Given to ``mapInArrow``, over the numbers of the ``shares``."""
+    """Reads the tail on the executors. It is given to ``mapInArrow``, over the numbers of the ``shares``."""
 
     options: ReadOptions
     shares: list[list[Any]]
@@ -184,7 +190,10 @@ class _Job:
     """The driver's. Without them, a task plans each schema as if it were the only new one."""
 
     def result(self) -> Any:
-        """Each row has either a row of the table and the number of its schema, or a pickled `_Report`."""
+        """Return the Spark schema of the job's result.
+
+        Each row has either a row of the table and the number of its schema, or a pickled `_Report`.
+        """
         fields = {"row": self.schema.toNullable(), "number": t.StringType(), "report": t.BinaryType()}
         return t.StructType([t.StructField(*each) for each in fields.items()])
 
@@ -225,7 +234,7 @@ class _Run:
 
 
 class _AssumedLayout(Layout):
-    """On an executor, which cannot consult the table. The driver checks what it has led to."""
+    """The layout on an executor, which cannot consult the table. The driver checks what it has led to."""
 
     def __init__(self, root: Column) -> None:
         self.root = root
@@ -299,7 +308,7 @@ class _Task:
             yield self.batch(row=_row(records, fields), number=_repeated(str(number), size))
 
     def batch(self, **columns: pa.Array) -> pa.RecordBatch:
-        """Of the job's result."""
+        """Build a batch of the job's result from these columns, with null in the others."""
         return pa.RecordBatch.from_struct_array(_padded(_struct(columns), self._result))
 
 

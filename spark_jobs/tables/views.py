@@ -16,14 +16,20 @@ from odradek.spark_jobs.tables.progress import NOWHERE, Note, is_ahead
 
 
 class Opened(NamedTuple):
-    """``reached`` is the checkpoint's position, if the table is of an earlier release and needs it."""
+    """An opened view of a table.
+
+    ``reached`` is the checkpoint's position, if the table is of an earlier release and needs it.
+    """
 
     table: Table
     reached: Position | None
 
 
 def open_view(kind: str, path: str, identifier: str | None, spark: Any, checkpoint: Checkpoint) -> Opened | None:
-    """None if the table does not exist. Raises click.ClickException if the session lacks the format."""
+    """Open a view of a table at its current version, or return None if the table does not exist.
+
+    Raises click.ClickException if the session lacks the format.
+    """
     view = _DeltaView(spark, path) if kind == DELTA else _IcebergView(spark, path, identifier)
     if not view.exists():
         return None
@@ -38,7 +44,7 @@ def open_view(kind: str, path: str, identifier: str | None, spark: Any, checkpoi
 
 
 class _View(Table):
-    """Keeps the first answers."""
+    """A table that reads its properties, note, head and rows once, and keeps them."""
 
     @functools.cached_property
     def _properties(self) -> dict[str, str]:
@@ -76,7 +82,7 @@ class _View(Table):
 class _DeltaView(_View, DeltaTable):
     @functools.cached_property
     def _head(self) -> Head:
-        """From the log's files, because Delta Lake runs two Spark jobs to list its commits."""
+        """The head, read from the log's files, because Delta Lake runs two Spark jobs to list its commits."""
         if not is_connect(self.spark):  # where every access to a file is a job, and Py4J may be missing
             from odradek.spark_jobs.tables.formats.delta_log import UnreadLogError, latest_commits
 
@@ -93,7 +99,7 @@ class _DeltaView(_View, DeltaTable):
 class _IcebergView(_View, IcebergTable):
     @functools.cached_property
     def _current(self) -> Any:
-        """Its schema may be newer than that of the current snapshot."""
+        """The table's current rows, whose schema may be newer than that of the current snapshot."""
         return super().read()
 
     def read(self) -> Any:

@@ -20,7 +20,7 @@ _reached: set[str] = set()
 
 @dataclass(frozen=True, slots=True)
 class Contact:
-    """This is the `reached` flag of all clients with these bootstrap servers."""
+    """The `reached` flag of all clients with these bootstrap servers."""
 
     servers: str
 

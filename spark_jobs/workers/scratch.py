@@ -8,7 +8,7 @@ from pathlib import Path
 
 
 def scratch_directory() -> str:
-    """Empty in a process that Spark has not started."""
+    """Return Spark's scratch directory, or an empty string in a process that Spark has not started."""
     return os.environ.get("SPARK_LOCAL_DIRS", "").partition(",")[0]
 
 

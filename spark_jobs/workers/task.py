@@ -20,7 +20,7 @@ _state = {"memory": False}
 
 @contextlib.contextmanager
 def task() -> Iterator[None]:
-    """Around the work of a task. What it sets up lasts as long as the worker process.
+    """Set up the worker for a task in a `with` block. What it sets up lasts as long as the worker process.
 
     Freed memory is kept for the next buffer, as fresh pages cost more than what is done with them.
     """
@@ -35,7 +35,10 @@ def task() -> Iterator[None]:
 
 
 def _say_if_slower() -> None:
-    """Of all the workers of a job on an executor, the one that creates a file in the job's folder there says it."""
+    """Log the `slower_notice`, if there is one, once for each job and executor.
+
+    The worker that creates a file in the job's folder there logs it.
+    """
     if (notice := slower_notice()) and TaskContext.get() is not None:
         with contextlib.suppress(OSError, AssertionError):  # PySpark asserts that there is such a folder
             Path(SparkFiles.getRootDirectory(), ".odradek-is-slower").touch(exist_ok=False)

@@ -36,7 +36,7 @@ _REASONS: dict[int, str] = {
 
 
 def create_topic(client: ClusterClient, question: Question) -> Any:
-    """A new topic. Without partitions or replicas it has the broker's defaults."""
+    """Create a topic. Without partitions or replicas it has the broker's defaults."""
     name = question.text("name", maximum=249)
     partitions = question.number("partitions", -1, low=-1, high=MAX_PARTITIONS)
     replicas = question.number("replicas", -1, low=-1, high=32_767)
@@ -58,7 +58,7 @@ def add_partitions(client: ClusterClient, question: Question) -> Any:
 
 
 def delete_topic(client: ClusterClient, question: Question) -> Any:
-    """A topic and all that is in it; its name is given twice."""
+    """Delete a topic and all that is in it. The request must confirm its name."""
     name = question.text("name")
     _confirmed(question, name)
     request = DeleteTopicsRequest(
@@ -70,7 +70,7 @@ def delete_topic(client: ClusterClient, question: Question) -> Any:
 
 
 def alter_config(client: ClusterClient, question: Question) -> Any:
-    """One key of one topic; without a value it goes back to its default."""
+    """Set one config of a topic, or reset it to its default."""
     name, value = question.text("key"), question.text("value", maximum=10_000)
     resets = bool(question.number("reset", 0, high=1))
     _check(*alter_configs(client, TOPIC_RESOURCE, question.text("topic"), [(name, None if resets else value)]))
@@ -78,7 +78,7 @@ def alter_config(client: ClusterClient, question: Question) -> Any:
 
 
 def delete_records(client: ClusterClient, question: Question) -> Any:
-    """The records of one partition before an offset, -1 for all that there are; the topic's name is given twice."""
+    """Delete a partition's records before an offset, or all with -1. The request must confirm the topic's name."""
     name = question.text("topic")
     _confirmed(question, name)
     number = question.number("partition", high=2**31 - 1)
@@ -88,7 +88,7 @@ def delete_records(client: ClusterClient, question: Question) -> Any:
 
 
 def empty_topic(client: ClusterClient, question: Question) -> Any:
-    """The records of all partitions, with one request for each leader; the topic's name is given twice."""
+    """Delete the records of all partitions, with one request for each leader. The topic's name must be confirmed."""
     name = question.text("topic")
     _confirmed(question, name)
     partitions = visible_topic(client, name)[1].partitions
@@ -114,7 +114,7 @@ def empty_topic(client: ClusterClient, question: Question) -> Any:
 def _delete_before(
     client: ClusterClient, topic: str, numbers: list[int], offset: int
 ) -> list[DeleteRecordsPartitionResult]:
-    """The partitions have one leader."""
+    """Send DeleteRecords for partitions that have one leader, and return their results."""
     partitions = [DeleteRecordsPartition(partition_index=number, offset=offset) for number in numbers]
     request = DeleteRecordsRequest(
         topics=[DeleteRecordsTopic(name=topic, partitions=partitions)], timeout_ms=TIMEOUT_MS
@@ -124,7 +124,7 @@ def _delete_before(
 
 
 def delete_group(client: ClusterClient, question: Question) -> Any:
-    """A group without members, of any type, and its offsets; its name is given twice."""
+    """Delete a group without members, of any type, and its offsets. The request must confirm its name."""
     group = question.text("group")
     _confirmed(question, group)
     (result,) = client.call_coordinator(group, GROUP_COORDINATOR, DeleteGroupsRequest(groups_names=[group])).results
@@ -133,7 +133,10 @@ def delete_group(client: ClusterClient, question: Question) -> Any:
 
 
 def _confirmed(question: Question, name: str) -> None:
-    """A repeated request gets here only if this broker does not know that the earlier one has succeeded."""
+    """Raise `Problem` unless a deletion confirms `name` and is not a repeated request.
+
+    A repeated request gets here only if this broker does not know that the earlier one has succeeded.
+    """
     if question.number("repeated", 0, high=1):
         raise cluster_refused("The deletion is not repeated, because it could hit newer data: check, and start anew.")
     if question.text("confirm", "") != name:

@@ -173,6 +173,6 @@ class Extent:
 
 
 def sum_of_lags(lags: Collection[int | None]) -> int | None:
-    """None if no partition's lag is known."""
+    """Add up the known lags, or return None if no partition's lag is known."""
     known = [each for each in lags if each is not None]
     return sum(known) if known or not lags else None

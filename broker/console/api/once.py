@@ -35,7 +35,10 @@ class Once:
         self._changes: OrderedDict[str, _Change] = OrderedDict()
 
     def only(self, make: Reader) -> Reader:
-        """A repeated request waits for the earlier one, and gets its result. Only a failed change is made again."""
+        """Wrap a change so that it is made once for each `change_id`.
+
+        A repeated request waits for the earlier one, and gets its result. Only a failed change is made again.
+        """
 
         def make_once(client: ClusterClient, question: Question) -> Any:
             change = self._find(question.text("change_id", "", _MAX_ID))

@@ -64,7 +64,10 @@ class RecordProducer:
         self._schemas = schemas
 
     def ticket(self, client: ClusterClient, question: Question) -> Any:
-        """The producer id is null if the cluster gives out none."""
+        """Return a new producer id, and a spare partition of the topic.
+
+        The producer id is null if the cluster gives out none.
+        """
         _, topic = visible_topic(client, question.text("topic"))
         return {"producer_id": _TicketProducer(client, self._clock, _SETTINGS).new_id(), "spare": self._spare(topic)}
 

@@ -308,12 +308,12 @@ def _cut(name: str) -> str:
 
 
 def _part(data: bytes | None, decoder: Decoder, limit: int) -> dict[str, Any] | None:
-    """None for null."""
+    """Return a key or value as the page gets it, or None for null."""
     return None if data is None else decoder.part(data, limit)
 
 
 def in_order(rows: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """By time, but each partition's in the order of its offsets.
+    """Sort rows by time, but keep each partition's in the order of its offsets.
 
     The two can differ: a producer without idempotence that tries a batch again writes it behind a later one, and a
     clock may be set back. Such a record stands where the latest of those before it in its partition stands.

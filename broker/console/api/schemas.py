@@ -31,7 +31,7 @@ _STATUSES = {
 
 
 class Schemas:
-    """Without an authorizer, every user may see every subject."""
+    """Serves subjects and schemas, as far as the user may see them. Without an authorizer, that is all of them."""
 
     def __init__(self, worker: SchemaWorker, *, has_authorizer: bool) -> None:
         self._worker = worker
@@ -76,7 +76,10 @@ class Schemas:
         return [refusal(split(frame)[0], found) for frame, found in zip(frames, owners, strict=True)]
 
     async def _handle(self, console: Console, reader: Reader, request: HttpRequest) -> HttpResponse:
-        """Requests wait here, not in the console's few threads, which a slow registry would otherwise occupy."""
+        """Answer a request about schemas, one at a time.
+
+        Requests wait here, not in the console's few threads, which a slow registry would otherwise occupy.
+        """
         session = console.session_of(request)
         try:
             async with asyncio.timeout(DEADLINE_MS / 1000):

@@ -17,7 +17,10 @@ EVENTS, TRANSITIONS, WAITING = 60, 120, 40
 
 
 class ControllerTrail:
-    """The last of both, each with a number that grows by one. Noted on the event thread, read on another."""
+    """The controller's last events and state transitions, each with a number that grows by one.
+
+    They are noted on the event thread, and read on another.
+    """
 
     def __init__(self, controller: Controller, clock: Clock) -> None:
         self._controller = controller
@@ -64,7 +67,7 @@ class ControllerTrail:
 
 
 def _copied(trail: deque[dict[str, Any]]) -> list[dict[str, Any]]:
-    """A deque may grow while it is copied: then once more."""
+    """Copy a deque to a list, trying again if it grows meanwhile."""
     while True:
         try:
             return list(trail)

@@ -27,10 +27,13 @@ SLOW_FETCH_NS = 100 * _MS
 
 
 class RequestWatch:
-    """Thread-safe. `current` is what the socket server asks."""
+    """Adds up the times of finished requests by API, and keeps the slowest.
+
+    It is thread-safe. The socket server asks `current` whom to tell.
+    """
 
     def __init__(self, log: RequestLog) -> None:
-        """`log` is the request log, which goes on as it is."""
+        """Wrap the request log, which goes on as it is."""
         self._request_log = log
         self._lock = threading.Lock()
         self._looks = False
@@ -59,7 +62,7 @@ class RequestWatch:
         return both
 
     def note(self, request: Request, done_ns: int) -> None:
-        """A request is out, at `done_ns`."""
+        """Add the times of a request whose response was sent at `done_ns`."""
         if not self._looks:
             return
         parts = parts_ns(request, done_ns)

@@ -51,7 +51,7 @@ class Sampler:
         self._last_ms = sources.clock.monotonic_ms()
 
     def look(self, on: bool) -> None:
-        """Somebody begins to look, or nobody does any more."""
+        """Start collecting when somebody begins to look, or stop when nobody does any more."""
         self._sources.requests.look(on)
         self._sources.trail.look(on)
         self._last_ms = self._sources.clock.monotonic_ms()

@@ -39,7 +39,7 @@ class Internals:
     """Answers `GET internals`."""
 
     def __init__(self, console: Console, make: Callable[[], Sampler | None], clock: Clock) -> None:
-        """`make` gives the sampler once the broker is far enough, None before."""
+        """Take `make`, which gives the sampler once the broker is far enough, and None before."""
         self._console = console
         self._make = make
         self._clock = clock
@@ -49,7 +49,7 @@ class Internals:
         self._sampling = asyncio.Lock()
 
     async def handle(self, request: HttpRequest) -> HttpResponse:
-        """Raises `Problem` for who may not look, and when too many do."""
+        """Respond with the stream of samples. Raises `Problem` if the user may not look, or if too many do."""
         session = await self._check(request)
         if self._listeners >= MAX_LISTENERS:
             raise Problem(

@@ -184,7 +184,10 @@ class _Reader:
 
 
 def _with_decimal(schema: Any, read_bytes: Read) -> Read:
-    """A decimal is read as a string of its digits. Avro's specification has an invalid logical type ignored."""
+    """Wrap the reader of bytes so that a decimal is read as a string of its digits.
+
+    An invalid logical type is ignored, as Avro's specification says.
+    """
     precision, scale = schema.get("precision"), schema.get("scale", 0)
     is_valid = type(precision) is int and type(scale) is int and 0 <= scale <= precision <= _MAX_DECIMAL_DIGITS
     if schema.get("logicalType") != "decimal" or not is_valid:

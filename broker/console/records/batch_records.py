@@ -122,7 +122,10 @@ class _Stream:
 
 
 def _is_streamed(codec: Codec, payload: memoryview) -> bool:
-    """False for a bare snappy block, and for a zstd frame with a large window."""
+    """Whether a payload can be decompressed a piece at a time.
+
+    A bare snappy block cannot, nor can a zstd frame with a large window.
+    """
     if codec is Codec.SNAPPY:
         return payload[: len(XERIAL_MAGIC)] == XERIAL_MAGIC
     if codec is Codec.ZSTD and len(payload) > 5:

@@ -137,7 +137,10 @@ class RegistryDecoder(Decoder):
 
 
 def _text(found: Decoded, data: bytes) -> str:
-    """Data with a JSON Schema is shown as it was written: parsing rounds decimals and drops duplicate keys."""
+    """Return the text to show for decoded data.
+
+    Data with a JSON Schema is shown as it was written: parsing rounds decimals and drops duplicate keys.
+    """
     if found.kind != "JSON":
         return as_json(found.value)
     return data[len(head(data)) :].decode("utf-8", "replace")

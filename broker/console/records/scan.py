@@ -33,7 +33,7 @@ _MOST_BYTES = RESPONSE_BYTES // 2
 
 @dataclass(slots=True)
 class Cursor:
-    """A partition's offsets between `position` and `bound` are still to be read."""
+    """The state of a scan in one partition, whose offsets between `position` and `bound` are still to be read."""
 
     partition: TopicPartition
     position: int
@@ -64,8 +64,11 @@ class _Match(NamedTuple, Generic[T]):
 
 
 class Scan(Generic[T]):
-    """`select` takes a partition, a record and its transaction's outcome. For a match it returns what to keep and the
-    memory that this takes. It may raise `NotSearchable`."""
+    """One search for the next matching records of a topic.
+
+    `select` takes a partition, a record and its transaction's outcome. For a match it returns what to keep and the
+    memory that this takes. It may raise `NotSearchable`.
+    """
 
     def __init__(
         self,
@@ -134,7 +137,10 @@ class Scan(Generic[T]):
         return kept != starts
 
     def _is_late(self) -> bool:
-        """The time counts from the first call, so that a scan advances however slow the fetch was."""
+        """Whether the scan's time is over.
+
+        The time counts from the first call, so that a scan advances however slow the fetch was.
+        """
         now = self._clock.monotonic_ms()
         if self._deadline_ms is None:
             self._deadline_ms = now + self._duration_ms
@@ -169,7 +175,10 @@ class Scan(Generic[T]):
                 self._read(cursor, response, min(response.next_offset, cursor.bound))
 
     def _read_backward(self, cursor: Cursor, response: Response, start: int, size: int) -> None:
-        """Logs are read forwards, so a response is of use only if it reaches the cursor."""
+        """Read a response backwards from a cursor, and adjust how far back the next fetch starts.
+
+        Logs are read forwards, so a response is of use only if it reaches the cursor.
+        """
         if response.next_offset < cursor.position:
             cursor.width = max(1, min(cursor.position - response.next_offset, (cursor.position - start) // 2))
             cursor.problem = response.problem

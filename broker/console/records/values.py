@@ -170,7 +170,7 @@ def hex_lines(data: bytes) -> str:
 
 
 def as_json(value: Any) -> str:
-    """Of what a decoder made; bytes become an object with their hex."""
+    """Write a decoded value as JSON, in which bytes become an object with their hex."""
     return json.dumps(value, ensure_ascii=False, default=_other)
 
 

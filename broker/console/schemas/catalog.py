@@ -18,12 +18,18 @@ _T = TypeVar("_T")
 
 
 class Catalog(RegistryAdmin):
-    """Uses the console's own login, so each response names the subjects that it reveals, for the broker to check."""
+    """The registry client of the console's child process.
+
+    It uses the console's own login, so each response names the subjects that it reveals, for the broker to check.
+    """
 
     _revealed: set[str]
 
     def respond(self, request: Json) -> Json:
-        """`request["call"]` is the call's name, and the other fields are its arguments."""
+        """Run a call, and return its result or error with the subjects that it reveals.
+
+        `request["call"]` is the call's name, and the other fields are its arguments.
+        """
         calls: dict[str, Callable[..., Any]] = {
             "subjects": self.subjects,
             "show": self._show,
@@ -63,7 +69,7 @@ class Catalog(RegistryAdmin):
         }
 
     def _level(self, subject: str) -> Any:
-        """None if the console's login may read schemas but not configs."""
+        """Return a subject's compatibility level, or None if the console's login may read schemas but not configs."""
         try:
             return self.config(subject, inherited=True).get("compatibility")
         except RefusedError:
@@ -108,7 +114,10 @@ class Catalog(RegistryAdmin):
         ]
 
     def _retried(self, path: str, ask: Callable[[str, str], _T]) -> _T:
-        """A response may be for another subject than its request: the target of an alias, or one in another context."""
+        """Make a request, and note the subjects that it reveals.
+
+        A response may be for another subject than its request: the target of an alias, or one in another context.
+        """
         if not path.startswith("subjects/"):
             return super()._retried(path, ask)
         self._revealed.add(unquote(path.split("/")[1]))

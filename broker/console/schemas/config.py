@@ -20,7 +20,10 @@ CA = "odradek.console.schema.registry.ca.location"
 
 
 def configured_worker(config: KafkaConfig) -> SchemaWorker | None:
-    """None without a registry. Starts no process and opens no connection. Raises `ConfigError`."""
+    """Return the `SchemaWorker` of the configured registry, or None without one.
+
+    It starts no process and opens no connection. Raises `ConfigError`.
+    """
     url, user, password, ca = (config[key] or None for key in (URL, USER, PASSWORD, CA))
     if url is None:
         return None
@@ -36,7 +39,10 @@ def configured_worker(config: KafkaConfig) -> SchemaWorker | None:
 
 
 def _check_url(url: str) -> None:
-    """The messages do not quote the URL, which may contain a password."""
+    """Raise `ConfigError` for a registry URL that is invalid or has credentials.
+
+    The messages do not quote the URL, which may contain a password.
+    """
     if "@" in url:
         raise ConfigError(f"{URL} must not contain credentials; set {USER} and {PASSWORD}")
     try:

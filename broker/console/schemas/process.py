@@ -35,7 +35,10 @@ _LIBRARIES = (
 
 
 class Outcome(IntEnum):
-    """With DONE, the data is the JSON of a `Decoded`, or empty after the settings. Otherwise it is the reason."""
+    """How the child process has fared with a request.
+
+    With DONE, the data is the JSON of a `Decoded`, or empty after the settings. Otherwise it is the reason.
+    """
 
     DONE = 0
     BAD_RECORD = 1
@@ -43,7 +46,7 @@ class Outcome(IntEnum):
 
 
 class Settings(NamedTuple):
-    """Sent over the socket, so that the password is in no command line."""
+    """The registry's address and login. They are sent over the socket, so that the password is in no command line."""
 
     registry: str
     user: str | None
@@ -85,7 +88,7 @@ def _look_up(registry: HttpRegistry, request: dict[str, Any]) -> Message:
 
 
 def _load_libraries() -> None:
-    """The codecs import these at their first use, which would count against that record's time."""
+    """Import the codecs' libraries in advance, since that would otherwise count against the first record's time."""
     for name in _LIBRARIES:
         with contextlib.suppress(ImportError):  # the codec that needs it says so
             importlib.import_module(name)

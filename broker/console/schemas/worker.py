@@ -47,7 +47,9 @@ class _Call:
 
 
 class SchemaWorker:
-    """Thread-safe. The child process starts with the first framed value, and again after it has been killed.
+    """Decodes values and calls the registry in a child process.
+
+    It is thread-safe. The child starts with the first framed value, and again after it has been killed.
 
     A call takes at most `deadline_ms`, including the wait for other calls, and one value at most `record_ms`. The start
     of the child counts against neither, unless one of the call's own values has ended the previous child.

@@ -67,7 +67,11 @@ class AclAuthorizer:
         knows_prefixes: bool = True,
         workers: Workers | None = None,
     ) -> None:
-        """`knows_prefixes`: `inter.broker.protocol.version` is 2.0-IV1 or newer, so every broker understands them."""
+        """Build the authorizer, which has no ACLs until `start`.
+
+        `knows_prefixes` says that `inter.broker.protocol.version` is 2.0-IV1 or newer, so that every broker understands
+        prefixed ACLs.
+        """
         self._super_users = super_users
         self._knows_prefixes = knows_prefixes
         self._index = AclIndex(allow_if_no_acl)
@@ -78,12 +82,12 @@ class AclAuthorizer:
         self._store.start()
 
     def close(self) -> None:
-        """Follow no more."""
+        """Stop following changes of the ACLs in ZooKeeper."""
         self._store.close()
 
     @property
     def acl_version(self) -> int:
-        """Grows with every change of the ACLs, so that decisions which were kept can be made again."""
+        """A number that grows with every change of the ACLs, so that cached decisions can be made again."""
         return self._index.version
 
     # ------------------------------------------------------------------ decisions

@@ -63,7 +63,7 @@ class _Patterns:
             self.lengths = tuple(sorted(length for length, count in self._counts.items() if count > 0))
 
     def bear_on(self, name: str) -> bool:
-        """Whether any pattern does."""
+        """Whether a literal, wildcard or prefixed pattern matches the name."""
         if name in self.literal or WILDCARD in self.literal:
             return True
         return any(length <= len(name) and name[:length] in self.prefixed for length in self.lengths)

@@ -75,8 +75,10 @@ class OwnAuthorizer:
             return False
 
     def _note(self, error: BaseException, what: str) -> None:
-        """One line, with the traceback the first time that it fails at this place in this way: it may fail at each of
-        many thousand requests a second."""
+        """Log a failure of the authorizer, with the traceback only the first time for each place and error type.
+
+        It may fail at each of many thousand requests a second.
+        """
         way = (type(error), _place(error))
         is_new = way not in self._failures and len(self._failures) < _MOST_TRACEBACKS
         if is_new:
@@ -85,7 +87,7 @@ class OwnAuthorizer:
         logger.error("the authorizer failed: %s is denied%s", what, said, exc_info=error if is_new else None)
 
     def close(self) -> None:
-        """Let it end what it has."""
+        """Call the object's `close`, if it has one."""
         close = getattr(self._authorizer, "close", None)
         if close is not None:
             close()

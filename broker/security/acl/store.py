@@ -140,14 +140,14 @@ class AclStore:
         self._reruns.start()
 
     def close(self) -> None:
-        """Follow no more."""
+        """Stop following changes of the ACLs in ZooKeeper."""
         self._zk.session.unregister_session_handler(_NAME)
         self._reruns.close()
         for listener in self._listeners:
             listener.close()
 
     def patterns(self) -> list[Pattern]:
-        """All that have entries."""
+        """Return all patterns that have entries."""
         with self._lock:
             return [pattern for pattern, (entries, _) in self._known.items() if entries]
 
@@ -194,7 +194,10 @@ class AclStore:
         return (frozenset(), -1) if found is None else (decode_entries(found[0]), found[1].version)
 
     def _write(self, pattern: Pattern, entries: Entries, version: int) -> int | None:
-        """Returns the new version, -1 for none; None if somebody was faster."""
+        """Write a pattern's znode if it still has `version`, or delete it if there are no entries.
+
+        Returns the new version, -1 after a deletion, and None if another write came first.
+        """
         path = path_of(pattern)
         if entries:
             data = encode_entries(entries)

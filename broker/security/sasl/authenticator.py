@@ -156,7 +156,7 @@ class SaslAuthenticator:
         return serve(self, header, message)
 
     def _first_token(self, frame: memoryview) -> list[Any]:
-        """What is no request can only be GSSAPI of a client that is older than SaslHandshake (0.9)."""
+        """Handle a frame that is no request as the first GSSAPI token of a client older than SaslHandshake (0.9)."""
         wanted = self._settings.mechanisms.get(gssapi_exchange.NAME)
         if wanted is None or self._state is not State.INITIAL:
             raise _Failure("received a packet that is not a Kafka request")
@@ -165,7 +165,10 @@ class SaslAuthenticator:
         return self._raw_round(bytes(frame))
 
     def _unexpected(self, header: RequestHeader) -> Exception:
-        """A request at the wrong time. During the rounds the client is told, where the API has a word for it."""
+        """Return the error for a request at the wrong time.
+
+        During the rounds the client is told, where the API has a field for it.
+        """
         spec = API[header.api_key]
         if self._state is State.OTHER_MECHANISM:
             return _Failure("re-authentication requested a different SASL mechanism than the session uses")

@@ -44,7 +44,10 @@ class JaasSources:
         return other
 
     def options(self, listener: str, mechanism: str) -> Mapping[str, str]:
-        """Raises `ConfigError`, without values, where nothing is configured or what is cannot be read."""
+        """Return the options of the login module for a listener's mechanism.
+
+        Raises `ConfigError`, without values, if it is not configured or cannot be read.
+        """
         wanted = LOGIN_MODULES[mechanism]
         text = own_text(self._config, listener, mechanism, KEY)
         name = f"listener.name.{listener.lower()}.{mechanism.lower()}.{KEY}"
@@ -70,7 +73,7 @@ class JaasSources:
 
 
 def java_property(environment: Mapping[str, str], name: str) -> str | None:
-    """As `java_options` has it; raises `ConfigError`."""
+    """Return a Java system property as `java_options.java_property` does, but raise `ConfigError`."""
     try:
         return java_options.java_property(environment, name)
     except JaasError as error:

@@ -117,7 +117,7 @@ class KeySet:
         self._ask = ask
 
     def stop(self) -> None:
-        """Nobody needs the keys any more."""
+        """Stop refreshing the keys."""
         if self._refreshing is not None:
             self._refreshing.cancel()
 
@@ -136,7 +136,7 @@ class KeySet:
         return found
 
     def refresh(self) -> None:
-        """Raises OSError and ValueError, and keeps the old keys."""
+        """Fetch the keys again. On failure it raises OSError or ValueError, and keeps the old keys."""
         import jwt
 
         self._tried_ms = self._clock.monotonic_ms()

@@ -34,7 +34,7 @@ class NoMatchingRule(ValueError):
 
 
 class Rule(NamedTuple):
-    """`parts` of 0: the default rule."""
+    """One rule from a Kerberos principal to a user's name. The default rule has `parts` of 0."""
 
     text: str
     parts: int = 0
@@ -46,7 +46,7 @@ class Rule(NamedTuple):
     case: str = ""
 
     def apply(self, parameters: Sequence[str]) -> str | None:
-        """Of realm, primary and instance."""
+        """Return the user's name for a realm, primary and instance, or None if the rule does not match."""
         if len(parameters) - 1 != self.parts:
             return None
         base = _PARAMETER.sub(lambda found: self._parameter(found[1], parameters), self.format)
@@ -77,12 +77,12 @@ class PrincipalRules:
     """The rules of a listener."""
 
     def __init__(self, realm: str, texts: Sequence[str] | None) -> None:
-        """`realm` is our own. Raises `ConfigError` for rules that cannot be read."""
+        """Parse the rules, and raise `ConfigError` for one that cannot be read. `realm` is our own."""
         self._realm = realm
         self._rules = [_parse(text) for text in (["DEFAULT"] if texts is None else texts)]
 
     def short_name(self, principal: str) -> str:
-        """Raises `NoMatchingRule`."""
+        """Map a Kerberos principal to a user's name by the first rule that matches. Raises `NoMatchingRule`."""
         parsed = _PRINCIPAL.fullmatch(principal)
         if parsed is None:
             if "@" in principal:
@@ -115,7 +115,7 @@ class PrincipalRules:
 
 
 def own_authorization(handler: Any) -> Authorize:
-    """By an object of the user's own that has `authorize`."""
+    """Return an `Authorize` that asks the `authorize` method of the user's own handler."""
 
     def authorize(principal: str, authorization_id: str) -> str:
         name = handler.authorize(principal, authorization_id)

@@ -87,8 +87,10 @@ class SaslListeners:
         signed_tokens: MakeSignedTokens,
         revoke: Callable[[Credential], None] = lambda _: None,
     ) -> None:
-        """`find_token` is asked for what finds tokens of a mechanism, `signed_tokens` for what validates those of a
-        listener."""
+        """Prepare to serve listeners.
+
+        `find_token` returns the token lookup of a mechanism, and `signed_tokens` the token validator of a listener.
+        """
         self._config = config
         self._clock = clock
         self._credentials = credentials
@@ -112,14 +114,17 @@ class SaslListeners:
         trial.settings(listener)
 
     def forget(self, listener: str) -> None:
-        """The listener is served no more, and its PLAIN users are gone."""
+        """Drop a removed listener's PLAIN users, and stop refreshing its signing keys."""
         self.plain_users.forget(listener)
         signed = self._signed.pop(listener, None)
         if signed is not None:
             signed.stop()
 
     def factory(self, listener: str) -> AuthenticatorFactory:
-        """Raises `ConfigError` for what is missing or not served."""
+        """Return the factory of a listener's authenticators.
+
+        Raises `ConfigError` for what is missing or not served.
+        """
         settings = self.settings(listener)
 
         def make(info: ConnectionInfo, transport: Transport) -> Authenticator:

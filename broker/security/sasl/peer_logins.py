@@ -41,7 +41,10 @@ class PeerLogins:
         self._by = self._dynamic()
 
     def wrapper(self, listener: str) -> SocketWrapper:
-        """Raises `ConfigError` for what is missing or not served."""
+        """Return the function that logs in on a socket to this listener.
+
+        Raises `ConfigError` for what is missing or not served.
+        """
         if listener not in self._made:
             self._made[listener] = self._make(listener)
 
@@ -84,7 +87,7 @@ class PeerLogins:
         return login_wrapper(make, str(self._config.broker_id), self._clock)
 
     def _value(self, listener: str, mechanism: str, key: str) -> Any:
-        """Of a key of clients; one that brokers have not is not set."""
+        """Return a client key's value for a listener's mechanism, or None for a key that brokers do not have."""
         if key in OF_MECHANISMS:
             return own_text(self._config, listener, mechanism, key)
         return ListenerValues(self._config, listener).of_mechanism(mechanism, key) if key in BROKER_KEYS else None

@@ -15,7 +15,10 @@ logger = logging.getLogger("broker.security.sasl.plain_users")
 
 
 class PlainUsers:
-    """Written by the thread that applies configs, and read by the processors. Listeners with a handler have none."""
+    """The PLAIN users of each listener. Listeners with a handler have none.
+
+    They are written by the thread that applies configs, and read by the processors.
+    """
 
     def __init__(self, revoke: Callable[[Credential], None]) -> None:
         self._revoke = revoke

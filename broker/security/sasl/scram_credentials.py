@@ -30,9 +30,10 @@ class ScramCredentials:
         return self._users[mechanism].get(user)
 
     def on_user_change(self, entity: str, overrides: Mapping[str, str]) -> str | None:
-        """The full set of a user's overrides; the name as in the path. One that cannot be read counts as none.
+        """Update a user's credentials from all its overrides. `entity` is its name as in the path.
 
-        Returns the user's name if this change has deleted its last credential.
+        A credential that cannot be read counts as none. Returns the user's name if this change has deleted its last
+        credential.
         """
         if "/" in entity or entity == paths.DEFAULT_ENTITY:
             return None
@@ -61,7 +62,7 @@ def read_credentials(zk: Configs, user: str) -> dict[int, int]:
 
 
 def users_with_credentials(zk: Configs) -> dict[str, dict[int, int]]:
-    """The same for every user that has any, by name."""
+    """Return the iterations by mechanism code of every user that has credentials, by name."""
     names = [child for child in zk.config_entities(paths.USER_CONFIG) if child != paths.DEFAULT_ENTITY]
     found = {paths.desanitize(child): _credentials(zk, child) for child in names}
     return {user: found[user] for user in sorted(found) if found[user]}

@@ -45,11 +45,14 @@ class SignedTokens:
         self._clock = clock
 
     def stop(self) -> None:
-        """No token will be shown any more."""
+        """Stop refreshing the keys, once no more tokens will be validated."""
         self._keys.stop()
 
     def validate(self, token: str) -> OAuthToken:
-        """Raises `InvalidTokenError`, whose text holds nothing of the token."""
+        """Check a token's signature and claims, and return the accepted token.
+
+        Raises `InvalidTokenError`, whose text holds nothing of the token.
+        """
         jwt, rules = self._jwt, self._rules
         try:
             key = self._keys.find(jwt.get_unverified_header(token).get("kid"))

@@ -97,7 +97,7 @@ class CachedChunk:
         return position, LOG_OVERHEAD + length
 
     def slices(self, max_bytes: int) -> Iterator[Slice]:
-        """Each has at most `max_bytes`, or one batch."""
+        """Cut the chunk into slices, each of at most `max_bytes` or of one batch."""
         data, start, position, last = self.data, 0, 0, -1
         while position < len(data):
             offset, length, magic = _HEAD(data, position)
@@ -110,7 +110,10 @@ class CachedChunk:
 
 
 class ChunkCache:
-    """At most `capacity` bytes, with the downloads in progress; or one larger chunk. The caller holds a lock."""
+    """A cache of downloaded chunks, for which the caller holds a lock.
+
+    It has at most `capacity` bytes, including the downloads in progress, or else one larger chunk.
+    """
 
     def __init__(self, capacity: int, clock: Clock) -> None:
         self._capacity = capacity
@@ -130,11 +133,11 @@ class ChunkCache:
         return bool(self._evicted) and sum(block.size for block in self._evicted) > self._capacity // 4
 
     def get(self, key: Hashable) -> CachedChunk | None:
-        """Needs no lock: it is one look at a dictionary."""
+        """Return a cached chunk, or None. It needs no lock, being one look at a dictionary."""
         return self._chunks.get(key)
 
     def slices(self, key: Hashable) -> Iterator[Slice] | None:
-        """Of a chunk that was evicted before its reader was done. Needs no lock, as `get`."""
+        """Return the slices of a chunk that was evicted before its reader was done, or None. It needs no lock."""
         packed = self._slices.get(key)
         return None if packed is None else map(Slice._make, _SLICE.iter_unpack(packed))
 
@@ -143,7 +146,10 @@ class ChunkCache:
         return self._clock.monotonic_ms() - chunk.used_ms < ABANDONED_MS
 
     def use(self, key: Hashable, is_finished: bool) -> None:
-        """A block counts as read once a fetch has reached the end of its last chunk."""
+        """Note that a fetch has used a chunk.
+
+        A block counts as read once a fetch has reached the end of its last chunk.
+        """
         chunk = self._chunks.get(key)
         if chunk is None:
             return
@@ -178,7 +184,7 @@ class ChunkCache:
         return self.size - self._read_bytes + size <= self._capacity // 2 and self.reserve(size)
 
     def put(self, sizes: Sizes, data: memoryview, is_ahead: bool, fetch_bytes: int) -> None:
-        """None of the chunks may be in the cache."""
+        """Add the chunks of one download as a block. None of the chunks may be in the cache."""
         block, position = Block(sizes, is_ahead, fetch_bytes, self._clock.monotonic_ms()), 0
         for key, size in sizes:
             self._chunks[key] = CachedChunk(data[position : position + size], block)

@@ -19,7 +19,7 @@ _THROTTLE_SAMPLES: Final = 1_000
 
 
 class ReadMetrics:
-    """Thread-safe."""
+    """The meters, gauges and timer of reads from the store. It is thread-safe."""
 
     def __init__(self, metrics: Metrics, topics: ReplicaMetrics, clock: Clock) -> None:
         self._metrics = metrics
@@ -39,7 +39,7 @@ class ReadMetrics:
         self._metrics.gauge("kafka.log.remote", "RemoteLogManager", "RemoteFetchCacheBytes", cached)
 
     def fetched(self, topic: str, time_ms: int) -> None:
-        """One request for a consumer's records."""
+        """Count and time one request to the store for a consumer's records."""
         self._topics.mark(topic, _REQUESTS)
         self._times.update(time_ms)
 
@@ -47,7 +47,10 @@ class ReadMetrics:
         self._topics.mark(topic, _BYTES, size)
 
     def read_back(self, topic: str, size: int) -> None:
-        """What the broker has downloaded for itself, above all to check an upload before it deletes the segment."""
+        """Count bytes that the broker has downloaded for itself.
+
+        It does so above all to check an upload before it deletes the segment.
+        """
         self._topics.mark(topic, _READ_BACK, size)
 
     def failed(self, topic: str) -> None:

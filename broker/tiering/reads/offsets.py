@@ -30,7 +30,7 @@ T = TypeVar("T")
 
 
 class OffsetReads:
-    """Thread-safe. See `RemoteTier` for the methods."""
+    """Looks up offsets in both tiers. It is thread-safe, and `RemoteTier` describes its methods."""
 
     def __init__(self, views: Views, reader: Reader, pool: ReaderPool) -> None:
         self._views = views
@@ -76,7 +76,10 @@ class OffsetReads:
         return legacy_offsets_before(log, timestamp, max_offsets, self._in_remote_part(log, may_block, marks) or ())
 
     def _upload_offset(self, log: PartitionLog, timestamp: int) -> TimestampAndOffset:
-        """-1 until the leader has read its manifest, as in Kafka."""
+        """Look up the latest tiered offset, or the earliest one that awaits its upload.
+
+        It is -1 until the leader has read its manifest, as in Kafka.
+        """
         view = self._views.known(log)
         if view is None:
             return TimestampAndOffset(-1, -1)

@@ -39,9 +39,10 @@ _AHEAD: Final = "ahead"
 
 
 class Download(NamedTuple):
-    """`run` blocks. It returns the bytes of the `chunks`, or None if there is nothing to cache.
+    """One read from the store, of an index or of consecutive chunks.
 
-    With chunks, `key` is the first one's. Only a download that reads ahead has several.
+    `run` blocks. It returns the bytes of the `chunks`, or None if there is nothing to cache. With chunks, `key` is the
+    first one's. Only a download that reads ahead has several.
     """
 
     key: Hashable
@@ -76,7 +77,10 @@ def client_error(error: Exception) -> ApiError:
 
 
 class ReaderPool:
-    """Thread-safe; no method blocks. `wake` checks the fetches that wait for a partition."""
+    """Runs downloads on the reader threads, and caches their chunks.
+
+    It is thread-safe, and no method blocks. `wake` checks the fetches that wait for a partition.
+    """
 
     def __init__(
         self,
@@ -122,12 +126,12 @@ class ReaderPool:
 
     @property
     def is_overdrawn(self) -> bool:
-        """See `ChunkCache`."""
+        """Whether unsent responses hold so many evicted blocks that further responses must not refer to any."""
         with self._lock:
             return self._cache.is_overdrawn
 
     def use(self, keys: Iterable[Hashable], is_finished: bool) -> None:
-        """The chunks are being served. If that is to their end, others may take their place."""
+        """Note that these chunks are being served. If that is to their end, others may take their place."""
         with self._lock:
             for key in keys:
                 self._cache.use(key, is_finished)
@@ -206,7 +210,10 @@ class ReaderPool:
         return not download.chunks or self._is_within_quota()
 
     def _count(self, key: str, size: int) -> None:
-        """Of every download. The broker's own never wait for the quota, so they must not use it up either."""
+        """Count a download's bytes in the metrics and, if it is for a client, against the fetch quota.
+
+        The broker's own never wait for the quota, so they must not use it up either.
+        """
         paid: int | None = getattr(self._reading, "paid", None)
         if paid is not None:
             self._reading.paid = max(0, paid - size)
@@ -225,7 +232,10 @@ class ReaderPool:
         return False
 
     def _start_queued(self) -> list[Hashable]:
-        """In order of arrival, except that work that needs no memory passes the downloads that wait for some."""
+        """Start as much queued work as threads, memory and the quota allow, and return its keys.
+
+        It starts in order of arrival, except that work that needs no memory passes the downloads that wait for some.
+        """
         started: dict[Hashable, Callable[[], None]] = {}
         has_room, is_throttled = True, False
         with self._lock:

@@ -41,7 +41,7 @@ class _Step(NamedTuple):
 
     @property
     def key(self) -> tuple[str, int, int]:
-        """The size tells a chunk from its last slice."""
+        """The step's key in the cache. The size tells a chunk from its last slice."""
         name, chunk = self.segment.name, self.chunk
         return (name, -1, 0) if chunk is None else (name, chunk.last_offset, chunk.size)
 
@@ -86,7 +86,7 @@ class _Missing(NamedTuple):
 
 
 class RecordReads:
-    """Thread-safe; no method blocks."""
+    """Serves remote records from the chunk cache. It is thread-safe, and no method blocks."""
 
     def __init__(self, views: Views, reader: Reader, pool: ReaderPool) -> None:
         self._views = views
@@ -95,7 +95,7 @@ class RecordReads:
         self._pool = pool
 
     def read(self, log: PartitionLog, wanted: RemoteRead) -> FetchDataInfo | AwaitedRead | int:
-        """See `RemoteTier.read`."""
+        """Return remote records from memory, or the read to wait for, as `RemoteTier.read` describes."""
         info = FetchDataInfo(LogOffsetMetadata(wanted.offset), EMPTY_RANGE, False, [] if wanted.committed else None)
         if wanted.offset >= wanted.limit or not (wanted.max_bytes > 0 or wanted.is_first):
             return info
@@ -211,7 +211,10 @@ class RecordReads:
                 yield from self._sliced(segment, part, start, fetch_bytes)
 
     def _aborted(self, log: PartitionLog, view: View, start: int, end: int) -> list[AbortedTxn] | _Missing:
-        """A transaction's marker may be in a later remote segment, or in the local log, which then decides."""
+        """Return the aborted transactions between two offsets, or the download that is needed to tell.
+
+        A transaction's marker may be in a later remote segment, or in the local log, which then decides.
+        """
         try:
             remote = self._indexes.aborted(view.remote.place, view.manifest, start, end)
         except _MissingIndexError as missing:
@@ -231,7 +234,10 @@ class RecordReads:
                 return found + [txn for txn in later if txn.last_offset >= boundary]
 
     def _read_ahead(self, log: PartitionLog, view: View, offset: int, fetch_bytes: int, is_sequential: bool) -> None:
-        """One chunk. A reader that has reached a chunk that was read ahead is sequential, and gets several blocks."""
+        """Start downloading the chunk at `offset` before a fetch asks for it.
+
+        A reader that has reached a chunk that was read ahead is sequential, and gets several blocks.
+        """
         size, count = (AHEAD_BYTES, MAX_CHUNKS) if is_sequential else (1, 1)
         block_bytes = self._pool.block_bytes if is_sequential else 0
         block: list[_Step] = []
@@ -250,7 +256,7 @@ class RecordReads:
             self._pool.read_ahead(self._download(log, view, block, fetch_bytes))
 
     def _download(self, log: PartitionLog, view: View, steps: Sequence[_Step], fetch_bytes: int = 0) -> Download:
-        """Of an index, or of consecutive chunks of one part."""
+        """Build the download of an index, or of consecutive chunks of one part."""
         remote, segment = view.remote, steps[0].segment
         chunks = {step.key: step.chunk for step in steps if step.chunk is not None}
 

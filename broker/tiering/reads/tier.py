@@ -27,7 +27,7 @@ LANES: Final = 4
 
 
 class RemoteReads:
-    """See `RemoteTier`. Lookups wait for their timeout in `purgatory`."""
+    """A broker's `RemoteTier`, which reads from the store. Lookups wait for their timeout in `purgatory`."""
 
     def __init__(self, tiering: Tiering, pool: ReaderPool, purgatory: Purgatory[DelayedOperation]) -> None:
         self._tiering, logs = tiering, tiering.remote_logs
@@ -57,7 +57,10 @@ class RemoteReads:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
 
     def has_records(self, log: PartitionLog) -> bool:
-        """Only the absence of objects shows that there are none: a manifest may have gone back."""
+        """Whether the store has data objects of a partition.
+
+        Only the absence of objects shows that there are none: a manifest may have gone back.
+        """
         remote = self._tiering.remote_logs.of(log)
         try:
             remote.refresh()
@@ -79,7 +82,10 @@ class RemoteReads:
 
 
 class _DelayedLookups(DelayedOperation, Generic[T]):
-    """Is its own key in the purgatory. A lookup that has not begun at the timeout never does."""
+    """A delayed operation that waits for lookups in the store.
+
+    It is its own key in the purgatory. A lookup that has not begun at the timeout never does.
+    """
 
     def __init__(
         self,

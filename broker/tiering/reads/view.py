@@ -19,7 +19,7 @@ T = TypeVar("T")
 
 
 class View(NamedTuple):
-    """The manifest has the log's records from its log start offset up to, but not including, `end`."""
+    """The part of a manifest that has the log's own records: from its log start offset to just before `end`."""
 
     remote: RemoteLog
     manifest: Manifest
@@ -30,7 +30,7 @@ class View(NamedTuple):
 
 
 class Views:
-    """Thread-safe."""
+    """Finds the `View` of each log's manifest. It is thread-safe."""
 
     def __init__(self, logs: RemoteLogs) -> None:
         self.logs = logs
@@ -39,7 +39,7 @@ class Views:
         """Comparing the leader epochs takes as long as there are epochs, so a fetch does not repeat it."""
 
     def known(self, log: PartitionLog) -> View | None:
-        """From the manifest that was last read. Does not block."""
+        """Return a log's view by the manifest that was last read, or None without one. It does not block."""
         remote = self.logs.of(log)
         manifest = remote.manifest
         if manifest is None:

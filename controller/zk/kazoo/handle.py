@@ -208,7 +208,10 @@ class KazooHandle:
             return Response(_code_of(error))
 
     def probe(self, path: str, on_confirmed: Callable[[], None]) -> None:
-        """See `KazooSession.probe`. A server answers reads and pings by itself, but a multi only with the quorum."""
+        """Ask the quorum whether the session lives and the znode exists, as `KazooSession.probe` describes.
+
+        A server answers reads and pings by itself, but a multi only with the quorum.
+        """
         request = Multi((Check(path, -1),))
 
         def on_response(pending: Any) -> None:

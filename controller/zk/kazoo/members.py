@@ -10,7 +10,10 @@ logger = logging.getLogger("controller.zk.kazoo.members")
 
 
 def usable_members(hosts: str) -> str:
-    """Without those that can be no address, each of which would end kazoo's client. Raises if none is left."""
+    """Return `hosts` without the members that are no valid address, each of which would end kazoo's client.
+
+    Raises `ConnectTimeoutError` if none is left.
+    """
     usable = []
     for member in hosts.split(","):
         host, _, port = member.rpartition(":")

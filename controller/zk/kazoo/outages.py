@@ -23,7 +23,7 @@ _TOLD_BETTER = (
 
 
 class ServerNews:
-    """Of all sessions of one client, one after the other. Thread-safe."""
+    """Logs when servers become unreachable and return, over all sessions of one client. It is thread-safe."""
 
     def __init__(self, clock: Clock) -> None:
         self._news = News(clock)
@@ -34,7 +34,7 @@ class ServerNews:
         """Since a session was last opened. Lock-free: one connection at a time opens a session."""
 
     def failed(self, server: str, error: Exception) -> None:
-        """No connection to the server (`host:port`) could be made."""
+        """Log that the server (`host:port`) cannot be reached, unless that is known already."""
         if self._news.is_new(server, of_error(error)):
             reason = getattr(error, "strerror", None) or error
             logger.warning("ZooKeeper at %s cannot be reached, retrying: %s", server, reason)
@@ -43,13 +43,13 @@ class ServerNews:
         self.heard_ns = self._clock.monotonic_ns()
 
     def connected(self, server: str) -> None:
-        """A connection to the server was made."""
+        """Note a connection to the server, and log it if the server was unreachable."""
         self.heard()
         if self._news.is_over(server):
             logger.info("ZooKeeper at %s is reachable again", server)
 
     def handshake_timed_out(self, limit_ms: float) -> None:
-        """A server has accepted a connection, but has not opened a session within this time."""
+        """Count a connection on which no session was opened within `limit_ms`, and warn if that repeats."""
         self.handshake_timeouts += 1
         if self.handshake_timeouts > 1 and self._news.is_new(_HANDSHAKE, limit_ms):
             logger.warning(

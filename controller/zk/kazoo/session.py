@@ -46,7 +46,7 @@ _UNKNOWN = Response(Code.OTHER)
 
 
 class _Waited(threading.local):
-    """Of each thread: the time in `submit`."""
+    """The time that each thread has spent in `submit`."""
 
     ns = 0
 
@@ -142,13 +142,13 @@ class KazooSession:
 
     @property
     def credentials(self) -> tuple[int, bytes]:
-        """The current session has this id and password, with which anybody can take it over."""
+        """The id and password of the current session, with which anybody can take it over."""
         handle = self._handle
         return (handle.session_id, handle.password) if handle else (0, b"")
 
     @property
     def timeout_ms(self) -> int:
-        """The servers have granted this session timeout, which is the configured one within their limits."""
+        """The session timeout that the servers have granted, which is the configured one within their limits."""
         handle = self._handle
         return handle.timeout_ms if handle else self._session_timeout_ms
 
@@ -211,7 +211,7 @@ class KazooSession:
 
     @contextlib.contextmanager
     def _waiting(self) -> Iterator[None]:
-        """Around a wait of the calling thread for ZooKeeper."""
+        """Mark the calling thread as waiting for ZooKeeper during a `with` block, and add up that time."""
         self._waiting_threads.add(threading.get_ident())
         began_ns = self._clock.monotonic_ns() if self._clock is not None else 0
         try:

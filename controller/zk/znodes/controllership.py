@@ -76,7 +76,10 @@ class ControllerZnodes(ZnodeAccess):
         return found
 
     def _verify_own_election(self, broker_id: int, new_epoch: int) -> tuple[int, int]:
-        """The transaction may have been applied before its answer was lost: then `/controller` is ours."""
+        """Return the epoch and its znode's version if this broker won the election, or raise `ControllerMovedError`.
+
+        The transaction may have been applied before its answer was lost: then `/controller` is ours.
+        """
         current = self.controller()
         if current is None or current.broker_id != broker_id:
             raise ControllerMovedError(

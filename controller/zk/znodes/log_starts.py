@@ -34,13 +34,19 @@ class LogStart(NamedTuple):
 
 
 def read_starts(zk: ZnodeAccess, partitions: Sequence[TopicPartition]) -> dict[TopicPartition, LogStart]:
-    """A znode that may not be read deletes nothing, and holds up no election. Raises `ZkError`."""
+    """Return the recorded log starts of those partitions that have one. Raises `ZkError`.
+
+    A znode that may not be read is left out, so it deletes nothing and holds up no election.
+    """
     found = _read(zk, partitions).items()
     return {partition: start for partition, response in found if response.ok and (start := _decode(response.data))}
 
 
 def write_starts(zk: ZnodeAccess, starts: Mapping[TopicPartition, LogStart]) -> list[TopicPartition]:
-    """A later start stays. Returns the partitions that ZooKeeper has refused. Raises `ZkError` if the session fails."""
+    """Record these log starts, except where a later one is stored.
+
+    A later start stays. Returns the partitions that ZooKeeper has refused. Raises `ZkError` if the session fails.
+    """
     refused: list[TopicPartition] = []
     while starts:
         found = _read(zk, list(starts))
@@ -79,7 +85,7 @@ def start_path(partition: TopicPartition) -> str:
 
 
 def _decode(data: bytes | None) -> LogStart | None:
-    """Content that cannot be read deletes nothing."""
+    """Decode a `log_start` znode. Unreadable content gives None, and so deletes nothing."""
     with suppress(KeyError, TypeError, ValueError):
         value = parse_object(data) or {}
         return LogStart(bytes.fromhex(value["topic_id"]), int(value["epoch"]), int(value["offset"]))

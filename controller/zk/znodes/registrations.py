@@ -40,7 +40,7 @@ class Registration:
 
 
 def registration_write(zk: ZnodeAccess, broker: int) -> Create | SetData:
-    """For the transaction that registers the broker."""
+    """Return the request that resets a broker's znode, for the transaction that registers the broker."""
     if zk.exists(_path(broker)):
         return SetData(_path(broker), None)
     zk.create_recursive(REGISTRATIONS, None, fail_if_exists=False)
@@ -54,7 +54,10 @@ def read_registrations(zk: ZnodeAccess, brokers: Iterable[int]) -> dict[int, Reg
 
 
 def current_registrations(zk: ZnodeAccess, live: Mapping[int, BrokerInfo], fence: int) -> dict[int, Registration]:
-    """Of all brokers, live or not. Those of brokers that have since registered with another release are deleted."""
+    """Return the registrations of all brokers, live or not.
+
+    Those of brokers that have since registered with another release are deleted.
+    """
     found = read_registrations(zk, map(int, filter(str.isdecimal, zk.children(REGISTRATIONS, watch=False))))
     void = [broker for broker, each in found.items() if broker in live and each.broker_epoch < live[broker].epoch]
     zk.fenced([Delete(_path(broker), found.pop(broker).stat.version) for broker in void], fence)
@@ -64,7 +67,10 @@ def current_registrations(zk: ZnodeAccess, live: Mapping[int, BrokerInfo], fence
 def record_stop(
     zk: ZnodeAccess, broker: int, broker_epoch: int, acknowledged: Mapping[TopicPartition, LogEnd]
 ) -> int | None:
-    """Returns the zxid of the write; None if the broker id has been registered again. Raises `ZkError`."""
+    """Record the `acknowledged` log ends of a stopping broker, and return the zxid of the write.
+
+    Returns None if the broker id has been registered again, or the list is too large. Raises `ZkError`.
+    """
     found = read_registrations(zk, [broker]).get(broker)
     if found is None or found.broker_epoch != broker_epoch:
         return None
@@ -86,7 +92,10 @@ def _path(broker: int) -> str:
 
 
 def _decode(data: bytes | None, stat: Stat) -> Registration:
-    """Content that cannot be read counts as none, which only makes the broker's replicas doubt their logs."""
+    """Decode a registration znode.
+
+    Content that cannot be read counts as none, which only makes the broker's replicas doubt their logs.
+    """
     with suppress(AttributeError, KeyError, TypeError, ValueError):
         value = parse_object(data) or {}
         acknowledged = {

@@ -48,7 +48,7 @@ class TopicZnodes(ZnodeAccess):
         return None if found is None else decode_topic(topic, found[0])
 
     def topics(self, names: Iterable[str]) -> dict[str, TopicZnode]:
-        """Those of `names` that exist. Arms the watch of each topic with a registered data handler."""
+        """Read the znodes of those topics that exist. Arms the watch of each topic with a registered data handler."""
         ordered = list(names)
         found = self.read_all([paths.topic(name) for name in ordered])
         return {
@@ -98,7 +98,7 @@ class TopicZnodes(ZnodeAccess):
     def partition_states_written(
         self, partitions: Sequence[TopicPartition]
     ) -> dict[TopicPartition, tuple[PartitionState, int]]:
-        """The same, each with the zxid of its last write."""
+        """Return what `partition_states` does, with the zxid of each state's last write."""
         found = self.read_all([paths.partition_state(partition) for partition in partitions])
         states: dict[TopicPartition, tuple[PartitionState, int]] = {}
         parents: list[TopicPartition] = []

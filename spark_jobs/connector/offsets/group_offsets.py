@@ -84,7 +84,7 @@ class GroupCommits:
         )
 
     def _send(self, position: Mapping[Partition, int]) -> dict[str, int]:
-        """The number of partitions by why they were refused."""
+        """Commit a position, and return the number of refused partitions by reason."""
         offsets = {place: (offset, "") for place, offset in position.items()}
         codes = Counter(commit_offsets(self._client, self._group, offsets, COMMIT_TIMEOUT_MS).values())
         return {_why(code): count for code, count in codes.items() if code is not ErrorCode.NONE}

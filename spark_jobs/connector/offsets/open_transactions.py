@@ -40,7 +40,10 @@ class StreamWatch:
         self._held = Lasting[tuple[Partition, int]](clock.monotonic_ms, LASTING_MS)
 
     def check(self, stable: Offsets) -> None:
-        """Call it with the last stable offsets of each trigger. It asks the cluster at most once in `LASTING_MS`."""
+        """Warn of transactions that hold the stream.
+
+        Call it with the last stable offsets of each trigger. It asks the cluster at most once in `LASTING_MS`.
+        """
         if self._checked_ms is not None and self._clock.monotonic_ms() - self._checked_ms < LASTING_MS:
             return
         with contextlib.suppress(ApiError):  # the planner reports a topic that was deleted meanwhile

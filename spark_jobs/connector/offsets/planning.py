@@ -37,7 +37,7 @@ class Range:
 
 
 def to_json(offsets: Offsets) -> OffsetJson:
-    """As Spark's connector writes them: topics and partitions sorted."""
+    """Convert offsets to the JSON of Spark's connector, with topics and partitions sorted."""
     result: OffsetJson = {}
     for (topic, partition), offset in sorted(offsets.items()):
         result.setdefault(topic, {})[str(partition)] = offset
@@ -45,7 +45,7 @@ def to_json(offsets: Offsets) -> OffsetJson:
 
 
 def from_json(value: Mapping[str, Mapping[str, int]]) -> dict[Partition, int]:
-    """Back from :func:`to_json`; numbers may be strings, as after a round trip through another engine."""
+    """Parse the result of :func:`to_json`. Numbers may be strings, as after a round trip through another engine."""
     return {
         (topic, int(p)): int(offset)
         for topic, partitions in value.items()

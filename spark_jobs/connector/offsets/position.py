@@ -30,7 +30,10 @@ _LATEST = "odradek/latest="
 
 @dataclass(frozen=True, slots=True)
 class Position:
-    """`topic_ids` lacks the topics whose id is not known. `query_start` is set only at the end of batch 0."""
+    """A stream's offsets, with the ids of their topics.
+
+    `topic_ids` lacks the topics whose id is not known. `query_start` is set only at the end of batch 0.
+    """
 
     offsets: Offsets
     topic_ids: Mapping[str, bytes] = field(default_factory=dict)
@@ -42,7 +45,7 @@ class Position:
 
     @classmethod
     def parse(cls, stored: OffsetJson) -> Position:
-        """From a checkpoint of this release, of an earlier one or of Spark's connector."""
+        """Parse a position from a checkpoint of this release, of an earlier one or of Spark's connector."""
         ids = {topic: uuids.from_text(text) for topic, text in _entries(stored, _IDS) or ()}
         left = None
         if entries := _entries(stored, _LEFT):
@@ -51,7 +54,7 @@ class Position:
         return cls(from_json(stored), ids, _offsets(stored, _START), left, _offsets(stored, _LATEST))
 
     def to_json(self) -> OffsetJson:
-        """The same text for the same position: Spark compares positions as text."""
+        """Return the checkpoint's JSON. Equal positions give the same text, because Spark compares them as text."""
         stored = to_json(self.offsets)
         if self.topic_ids:
             ids = (f"{topic}:{uuids.to_text(each)}" for topic, each in sorted(self.topic_ids.items()))
@@ -79,13 +82,13 @@ class Position:
         return returned | {each: offset for each, offset in self.offsets.items() if each[0] not in recreated}
 
     def whole(self) -> Position:
-        """With the partitions that were left among the others."""
+        """Return the position with the partitions that were `left` among the others."""
         if self.left is None:
             return self
         return Position({**self.left.offsets, **self.offsets}, {**self.left.topic_ids, **self.topic_ids})
 
     def leaving(self, earlier: Position, is_subscribed: Callable[[str], bool]) -> Position:
-        """With the partitions of an earlier position that it lacks as `left`.
+        """Return this position, with the partitions that only `earlier` has as its `left`.
 
         A subscribed topic without an id is forgotten: it was deleted, and its successor could not be told from it.
         """

@@ -50,7 +50,7 @@ def latest(
 
 
 def _offsets(metadata: TopicMetadata, wanted: dict[Partition, int], tolerate_missing: bool) -> dict[Partition, int]:
-    """With `tolerate_missing`, a partition that was deleted since it was listed is left out."""
+    """Look up offsets. With `tolerate_missing`, a partition that was deleted since it was listed is left out."""
     try:
         return metadata.offsets(wanted)
     except ApiError as error:

@@ -20,7 +20,7 @@ class Builder:
         self.java = python._jreader if hasattr(python, "load") else python._jwrite
 
     def field(self, name: str) -> Any:
-        """The builders of streams have no getters."""
+        """Return a private field of the JVM object by reflection, since the builders of streams have no getters."""
         field = self.java.getClass().getDeclaredField(name)
         field.setAccessible(True)
         return field
@@ -33,7 +33,7 @@ class Builder:
         return str(self._call.argument("format") or self.setting("source")).lower()
 
     def options(self, *names: str) -> dict[str, str]:
-        """Those of these options that are set, by their lower-cased names."""
+        """Return those of these options that are set, by their lower-cased names."""
         stored, found = self.setting("extraOptions"), {}
         for name in names:
             if (given := self._call.argument(name)) is not None:
@@ -43,7 +43,7 @@ class Builder:
         return found
 
     def all_options(self) -> dict[str, str]:
-        """Those that are set, by their lower-cased names."""
+        """Return all options that are set, by their lower-cased names."""
         pairs = [
             (pair.productElement(0), pair.productElement(1)) for pair in items(self.setting("extraOptions").toList())
         ]

@@ -19,7 +19,7 @@ _PATCH = Patch("columns", "Wrong columns are refused only when the query runs.")
 
 @functools.cache
 def check_columns_at_once() -> None:
-    """Apply to the classic PySpark readers and writers of this process."""
+    """Make the classic PySpark readers and writers of this process check columns in `load`, `save` and `start`."""
     _PATCH.wrap(DataFrameReader, "load", _checked_read)
     _PATCH.wrap(DataStreamReader, "load", _checked_read)
     _PATCH.wrap(DataFrameWriter, "save", _checked_write)

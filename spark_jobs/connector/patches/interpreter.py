@@ -22,7 +22,10 @@ _SPARKS_DEFAULT = "python3"
 
 @functools.cache
 def use_drivers_python() -> None:
-    """Apply to the classic PySpark sessions of this process. A Spark Connect server chooses its own interpreter."""
+    """Make the classic PySpark sessions of this process run Odradek's code with the driver's Python.
+
+    A Spark Connect server chooses its own interpreter.
+    """
     _PATCH.wrap(udf, "_wrap_function", _with_drivers_python)
 
 
@@ -54,7 +57,10 @@ def _is_ours(function: Any) -> bool:
 
 
 def has_default_python(context: Any) -> bool:
-    """Only a setting that PySpark has applied counts. One that it ignores may name a Python without Odradek."""
+    """Whether the master is local and no Python interpreter is configured.
+
+    Only a setting that PySpark has applied counts. One that it ignores may name a Python without Odradek.
+    """
     is_configured = context.pythonExec != _SPARKS_DEFAULT or os.environ.get("PYSPARK_PYTHON") == _SPARKS_DEFAULT
     return is_local(context) and not is_configured
 

@@ -14,9 +14,10 @@ _REPLACED = "The data source odradek(-segments)? replaced a (previously|statical
 
 
 def hide_replacement_warning(spark: Any) -> None:
-    """Spark warns when it has found a format that is then registered, and again whenever a stream copies the session.
+    """Filter out Spark's warning that one of Odradek's formats was replaced.
 
-    A filter leaves the same warning about other formats.
+    Spark warns when it has found a format that is then registered, and again whenever a stream copies the session. The
+    same warning about other formats stays.
     """
     with _PATCH.guard():
         config = _logger(spark, _REGISTRY).get()

@@ -26,12 +26,12 @@ class Call:
     """Set when the function has returned."""
 
     def argument(self, name: str) -> Any:
-        """By its name in any case, or by its position. None if it was not given."""
+        """Return an argument that was given by position or by its name in any case, or else None."""
         given = dict(zip(_parameters(self.function), self.arguments, strict=False)) | self.keywords
         return next((value for each, value in given.items() if each.lower() == name.lower()), None)
 
     def extra_keywords(self) -> dict[str, Any]:
-        """Those that the function collects, as in `**options`."""
+        """Return the keyword arguments that the function collects, as in `**options`."""
         return {name: value for name, value in self.keywords.items() if name not in _parameters(self.function)}
 
 

@@ -55,7 +55,7 @@ class Run:
 
 
 class Program:
-    """Belongs to the process that has created it. Thread-safe."""
+    """The running writes of the process that has created it, which it aborts at its end. It is thread-safe."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -67,7 +67,10 @@ class Program:
         self.sigterm = Sigterm(lambda: self._end(SIGTERM_MS))
 
     def begin(self, options: Mapping[str, str], spark_directory: str) -> Run:
-        """`spark_directory` must last as long as the JVM, which may try to start a batch after this process is gone."""
+        """Register a new run of a write, and arm the SIGTERM handler.
+
+        `spark_directory` must last as long as the JVM, which may try to start a batch after this process is gone.
+        """
         self.sigterm.hold()
         ended = Path(spark_directory, f"odradek-ended-{os.getpid()}")
         with self._lock:

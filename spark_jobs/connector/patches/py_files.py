@@ -27,7 +27,7 @@ def sent_archive(context: Any) -> str | None:
 
 @contextlib.contextmanager
 def archive_on_python_path(context: Any) -> Iterator[bool]:
-    """A source that is registered in the block has Odradek's zip on its `PYTHONPATH`. Yields whether there is one."""
+    """Put Odradek's zip on the `PYTHONPATH` of sources registered in the block. Yields whether there is a zip."""
     archive = own_archive() or sent_archive(context)
     with contextlib.ExitStack() as stack:
         if archive is not None:

@@ -33,7 +33,10 @@ class Sigterm:
         self._masks: dict[int, set[int | signal.Signals]] = {}
 
     def install(self) -> None:
-        """Does nothing outside the main thread, or unless the signal has its default action, which it keeps for now."""
+        """Prepare the handler, but leave the signal its default action until `arm`.
+
+        It does nothing outside the main thread, or if the signal has another action.
+        """
         if sys.platform == "win32" or threading.current_thread() is not threading.main_thread():
             return
         if self._is_installed() or _action() is not _DEFAULT:
@@ -45,7 +48,10 @@ class Sigterm:
         self._armed = _set_action(_DEFAULT)
 
     def arm(self) -> None:
-        """Like `disarm`, it works in any thread, and leaves a handler that the program has installed since."""
+        """Activate the handler.
+
+        Like `disarm`, it works in any thread, and leaves a handler that the program has installed since.
+        """
         if self._is_installed() and _action() is _DEFAULT and not self._is_ending:
             _set_action(self._armed)
 
@@ -62,7 +68,10 @@ class Sigterm:
         return signal.getsignal(signal.SIGTERM) == self._handle
 
     def _handle(self, *_: object) -> None:
-        """It takes no lock, since the main thread may hold any. A second signal ends the process at once."""
+        """Handle SIGTERM by waking the thread that runs `before_end`.
+
+        It takes no lock, since the main thread may hold any. A second signal ends the process at once.
+        """
         _set_action(_DEFAULT)
         self._is_ending = True
         self._signals.put(None)
@@ -76,7 +85,10 @@ class Sigterm:
             self._has_survived.set()
 
     def _block(self) -> None:
-        """A new child would forget a signal that it catches before it has the default action again."""
+        """Block SIGTERM in the thread that is about to fork.
+
+        A new child would forget a signal that it catches before it has the default action again.
+        """
         self._masks[threading.get_ident()] = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
 
     def _unblock(self) -> None:
@@ -97,7 +109,7 @@ def _action() -> int | None:
 
 
 def _set_action(address: int | None) -> int | None:
-    """Returns the previous one."""
+    """Set SIGTERM's action to the C handler at this address, and return the previous one."""
     setsig = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.c_int, ctypes.c_void_p)(("PyOS_setsig", ctypes.pythonapi))
     previous: int | None = setsig(signal.SIGTERM, address)
     return previous

@@ -32,7 +32,10 @@ _warn_once_of_speculation = functools.cache(warn_of_speculation)
 
 
 def abort_stopped_writes() -> None:
-    """Apply to the classic PySpark writers of this process. Only the main thread can take over SIGTERM."""
+    """Make the classic PySpark writers of this process abort effectively-once writes that are stopped.
+
+    Only the main thread can take over SIGTERM.
+    """
     _patch_writers()
     _program().sigterm.install()
 
@@ -75,7 +78,10 @@ def _held(_: Call) -> Iterator[None]:
 
 
 def _hold() -> None:
-    """The abort after SIGTERM fails the write, which the program must not take for a failure of its own."""
+    """Keep the calling thread from going on after SIGTERM.
+
+    The abort after SIGTERM fails the write, which the program must not take for a failure of its own.
+    """
     if (program := _programs.get(os.getpid())) is not None:
         program.sigterm.hold()
 

@@ -41,7 +41,7 @@ _LATE_WINDOWS = (
 
 @functools.cache
 def check_streams_at_start() -> None:
-    """Apply to the classic PySpark writers of this process."""
+    """Make the classic PySpark writers of this process check a stream in `start` and `toTable`."""
     _PATCH.wrap(DataStreamWriter, "start", _checked)
     _PATCH.wrap(DataStreamWriter, "toTable", _checked)
 

@@ -34,7 +34,7 @@ def write_from_any_thread() -> None:
 
 @contextlib.contextmanager
 def activated(spark: Any) -> Iterator[None]:
-    """The classic session is this thread's active one in the block, and afterwards too if the thread had none."""
+    """Make a classic session this thread's active one in the block, and afterwards too if the thread had none."""
     before = None
     with _PATCH.guard():
         sessions = getattr(spark._jvm, "org.apache.spark.sql.SparkSession")

@@ -50,7 +50,10 @@ class BatchTask(InputPartition):
 
 
 class OdradekReader(FilteredReader):
-    """Filters on topic, partition, offset and timestamp narrow the ranges and are applied to the rows."""
+    """The reader of batch queries.
+
+    Filters on topic, partition, offset and timestamp narrow the ranges and are applied to the rows.
+    """
 
     def __init__(self, options: Mapping[str, str]) -> None:
         self._options = ReadOptions.parse(options, streaming=False)

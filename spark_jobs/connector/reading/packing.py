@@ -31,7 +31,7 @@ class Packed(InputPartition):
 
 
 def packed(tasks: Sequence[InputPartition], sizes: Sequence[int], options: ReadOptions) -> list[InputPartition]:
-    """Neighbouring tasks are joined up to the options' limit. A replayed batch gets the same tasks."""
+    """Join neighbouring tasks up to the options' limit. A replayed batch gets the same tasks."""
     if options.records_per_task is None:
         return list(tasks)
     limit = min(options.records_per_task, options.max_records_per_partition or options.records_per_task)
@@ -74,12 +74,18 @@ def unpacked(task: InputPartition) -> list[InputPartition]:
 
 
 def is_for_driver(tasks: Sequence[InputPartition]) -> bool:
-    """Spark takes rows from the driver only for a batch of one task."""
+    """Whether a batch is one packed task that is small enough to read on the driver.
+
+    Spark takes rows from the driver only for a batch of one task.
+    """
     return len(tasks) == 1 and isinstance(tasks[0], Packed) and tasks[0].size <= DRIVER_RECORDS
 
 
 def read_on_driver(batches: Generator[pa.RecordBatch, None, None]) -> list[pa.RecordBatch] | None:
-    """None if they are too large or cannot be read. The task then reads them, with Spark's retries and errors."""
+    """Collect the batches on the driver, or return None if they are too large or cannot be read.
+
+    The task then reads them, with Spark's retries and errors.
+    """
     found, size = [], 0
     try:
         with contextlib.closing(batches):

@@ -113,7 +113,7 @@ class RowFilter:
     """The rows of Arrow batches for which all filters hold."""
 
     def __init__(self, filters: Iterable[Filter]) -> None:
-        """``filters``: those that :func:`is_supported` takes."""
+        """Take filters for which :func:`is_supported` holds."""
         self._filters: Sequence[Filter] = tuple(filters)
 
     def apply(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:

@@ -144,7 +144,7 @@ def segments_of(directory: Path) -> list[Segment]:
 
 
 def log_start_offset(directory: Path) -> int:
-    """From the checkpoint beside the partition's directory; 0 when there is none."""
+    """Read a partition's log start offset from the checkpoint beside its directory; 0 if there is none."""
     tp, _ = parse_dir_name(directory.name)
     try:
         return OffsetCheckpoint(directory.parent / LOG_START_OFFSET_CHECKPOINT).read().get(tp, 0)
@@ -178,7 +178,10 @@ def plan_partition(directory: Path, bounds: Bounds, piece_bytes: int, *, read_co
 
 
 def _cut(segment: Segment, first: int, end: int, piece_bytes: int, aborted: list[Aborted]) -> Iterator[Piece]:
-    """At positions of the offset index, about ``piece_bytes`` apart; a last segment that may grow stays whole."""
+    """Cut the offsets ``[first, end)`` of a segment into pieces of about ``piece_bytes``.
+
+    The cuts are at positions of the offset index. A last segment that may grow stays whole.
+    """
     offsets, positions = _offset_index(segment)
     start = 0
     if len(offsets):
@@ -204,7 +207,10 @@ def _cut(segment: Segment, first: int, end: int, piece_bytes: int, aborted: list
 
 
 def _base_offset_at(segment: Segment, position: int) -> int:
-    """From the batch itself: an index entry has the last offset of an append, which may span several batches."""
+    """Read the base offset of the batch at a position.
+
+    The index cannot tell: its entry has the last offset of an append, which may span several batches.
+    """
     with open(segment.path, "rb", buffering=0) as file:
         return max(segment.base_offset, int.from_bytes(os.pread(file.fileno(), 8, position), "big", signed=True))
 
@@ -328,7 +334,10 @@ def _chunks(segment: Segment, position: int, end: int) -> Iterator[tuple[int, me
 
 
 def _verify(segment: Segment, data: memoryview, position: int, table: Int64s, next_offset: int) -> None:
-    """Checksums, and offsets, which no checksum covers: ascending and within the segment."""
+    """Raise CorruptBatchError for a wrong checksum, or for offsets that do not ascend within the segment.
+
+    No checksum covers the offsets.
+    """
     end = MAX_OFFSET if segment.next_base is None else segment.next_base
     for row in table:
         at = int(row[batch_table.POSITION])

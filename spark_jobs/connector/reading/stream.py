@@ -345,8 +345,10 @@ class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
 
     @property  # type: ignore[misc]
     def __class__(self) -> type:
-        """Right after `partitions`, Spark takes the rows of a reader of its "simple" class and keeps them in the JVM,
-        so that the task needs no Python worker. At other times it would not ask such a reader for the latest offsets.
+        """Pass for Spark's "simple" stream reader while the driver has a batch's rows.
+
+        Right after `partitions`, Spark takes the rows of a reader of its "simple" class and keeps them in the JVM, so
+        that the task needs no Python worker. At other times it would not ask such a reader for the latest offsets.
         """
         return type(self) if self._rows is None else simple_reader_class()
 

@@ -22,7 +22,7 @@ _DELETED = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 
 
 class BesideBrokers:
-    """See `Uploads`. A range that begins after the uploads does not open the store."""
+    """The `Uploads` of a query that has brokers. A range that begins after the uploads does not open the store."""
 
     def __init__(self, cluster: ClusterMetadata, options: ReadOptions) -> None:
         assert options.store is not None
@@ -69,7 +69,10 @@ class BesideBrokers:
         return Uploaded(place, manifest, start, end)
 
     def _uploaded_ends(self, partitions: list[Partition]) -> dict[Partition, int]:
-        """Of those that have uploads. The reader of the brokers reports a deleted topic."""
+        """Return the offset after the last uploaded record, for the partitions that have uploads.
+
+        A deleted topic makes the result empty, and the reader of the brokers reports it.
+        """
         try:
             found = self._cluster.offsets_by_timestamp(dict.fromkeys(partitions, _LAST_UPLOADED))
         except ApiError as error:

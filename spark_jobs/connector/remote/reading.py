@@ -67,7 +67,7 @@ def read_tiers(
     next_offset: NextOffset,
     elsewhere: Callable[[Range], Iterable[RecordSet]],
 ) -> Iterator[RecordSet]:
-    """See `record_sets`."""
+    """Open the query's store, and yield a range's record sets as `record_sets` does."""
     with _uploads(metadata, options) as uploads:
         yield from record_sets(uploads, range_, topic_id, options.read_committed, next_offset, elsewhere)
 

@@ -35,7 +35,10 @@ class Uploads(Protocol):
         """For planning: each range, with its manifest if the store may have some of it."""
 
     def uploaded(self, range_: Range, topic_id: bytes | None) -> Uploaded | None:
-        """From the current manifest. None if the store has nothing of the range, or the topic no longer has this id."""
+        """Return the offsets that the store can serve, by the current manifest.
+
+        Returns None if the store has nothing of the range, or the topic no longer has this id.
+        """
 
 
 def record_sets(
@@ -46,7 +49,10 @@ def record_sets(
     next_offset: NextOffset,
     elsewhere: Callable[[Range], Iterable[RecordSet]],
 ) -> Iterator[RecordSet]:
-    """`elsewhere` reads the offsets that the store does not serve, or reports their loss. Raises `StoreError`."""
+    """Yield a range's record sets, from the store as far as it has them.
+
+    `elsewhere` reads the offsets that the store does not serve, or reports their loss. Raises `StoreError`.
+    """
     missed = None
     while range_.size and (found := uploads.uploaded(range_, topic_id)) is not None and range_.start < found.end:
         if range_.start < found.start:

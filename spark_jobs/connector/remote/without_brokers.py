@@ -30,7 +30,10 @@ class _Extent(NamedTuple):
 
 
 class WithoutBrokers:
-    """See `TopicMetadata` and `Uploads`. A partition without a manifest is empty. Raises `StoreError`."""
+    """The `TopicMetadata` and `Uploads` of a query that has only the store.
+
+    A partition without a manifest is empty. Raises `StoreError`.
+    """
 
     def __init__(self, options: ReadOptions) -> None:
         assert options.store is not None
@@ -140,7 +143,7 @@ class WithoutBrokers:
         return {(topic, number) for topic, number in partitions if number not in self._places(topic)}
 
     def leader(self, topic: str, partition: int) -> None:
-        """There is none."""
+        """Return no leader, since there are no brokers."""
 
     def manifests(self, ranges: Iterable[Range]) -> Iterator[tuple[Range, Manifest | None]]:
         return ((each, self._manifest((each.topic, each.partition))) for each in ranges)

@@ -62,7 +62,10 @@ class WriteAbortedError(TransactionError):
 
 
 def _tombstones(token: str, write_id: str | None) -> list[str]:
-    """ACLs may cover only one of these. A task looks for the first that it may, and the driver publishes all it may."""
+    """Return the transactional ids whose existence marks a write as aborted.
+
+    ACLs may cover only one of these. A task looks for the first that it may, and the driver publishes all it may.
+    """
     own = [] if write_id is None else [f"{PREFIX}{write_id}-aborted:{token}"]
     return [*own, f"{PREFIX}aborted:{token}"]
 
@@ -97,7 +100,10 @@ class ClaimedTransaction(Transaction):
         super().begin(timeout_ms)
 
     def enlist(self, partitions: Iterable[Partition]) -> None:
-        """The producer calls this before every Produce request."""
+        """Add partitions to the transaction, and claim it the first time.
+
+        The producer calls this before every Produce request.
+        """
         wanted = list(partitions)
         if self.is_empty and wanted:
             with self._leased():
@@ -112,7 +118,10 @@ class ClaimedTransaction(Transaction):
 
     @contextlib.contextmanager
     def _leased(self) -> Iterator[None]:
-        """A step that outlasts its lease may have come after the driver's search, so the task then aborts itself."""
+        """Renew the lease before and after a step.
+
+        A step that outlasts its lease may have come after the driver's search, so the task then aborts itself.
+        """
         self._renew_lease()
         yield
         self._renew_lease()
@@ -136,7 +145,10 @@ class ClaimedTransaction(Transaction):
         )
 
     def _check_epoch(self) -> None:
-        """An offset commit is not fenced, so a replaced attempt would overwrite its successor's claim."""
+        """Check that the transactional id still has this task's producer id and epoch.
+
+        An offset commit is not fenced, so a replaced attempt would overwrite its successor's claim.
+        """
         if self._token is None:
             return
         name, own = self.transactional_id, (self.producer_id, self.producer_epoch)
@@ -164,7 +176,7 @@ class ClaimedTransaction(Transaction):
         self._note_refusal(codes)
 
     def _try(self, request: Request, coordinator: tuple[str, int], codes: Callable[[Any], set[int]]) -> set[int]:
-        """The codes of the response, or that of a refusal."""
+        """Send a request to a coordinator, and return the error codes of the response, or that of a refusal."""
         final = {*_DENIED, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND}
         try:
             return codes(self._ask(request, lambda response: codes(response) - final, None, coordinator))
@@ -176,7 +188,7 @@ class ClaimedTransaction(Transaction):
             return {error.code}
 
     def _note_refusal(self, codes: set[int]) -> None:
-        """A refusal ends the use of the token, because the write itself can do without."""
+        """Warn and stop using the token if a code is a refusal, because the write itself can do without."""
         if refusals := codes - {ErrorCode.NONE, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND}:
             self._token = None
             _warn_of_refusal(ErrorCode.of(min(refusals)).name)
@@ -195,7 +207,7 @@ def _warn_of_refusal(reason: str) -> None:
 
 class _Tombstone(Transaction):
     def publish(self) -> bool:
-        """Returns whether the ACLs allow it."""
+        """Create the tombstone's transactional id, and return whether the ACLs allow it."""
         request = InitProducerIdRequest(
             transactional_id=self.transactional_id, transaction_timeout_ms=GRACE_MS, producer_id=-1, producer_epoch=-1
         )
@@ -233,7 +245,10 @@ class _Pass:
 
 
 def _repeat(client: ClusterClient, clock: Clock, job: Callable[[_Pass], None], limit_ms: int, outage_ms: int) -> None:
-    """Until a pass has no failure. Raises one after `limit_ms`, or OSError if no broker responds for `outage_ms`."""
+    """Repeat `job` until a pass has no failure.
+
+    Raises a failure after `limit_ms`, or OSError if no broker responds for `outage_ms`.
+    """
     deadline = clock.monotonic_ms() + limit_ms
     while True:
         job(attempt := _Pass(client))
@@ -293,7 +308,10 @@ def fence_surplus(client: ClusterClient, clock: Clock, write: str, tasks: int) -
 
 
 def _claimants(client: ClusterClient, transactional_id: str, tokens: Collection[str]) -> Iterator[list[int]]:
-    """Producer ids and epochs. The group has a claim for each topic with which a task has ever begun."""
+    """Yield the producer id and epoch of each claim on a transactional id that has one of these tokens.
+
+    The group has a claim for each topic with which a task has ever begun.
+    """
     try:
         claims = fetch_offsets(client, _claims(transactional_id), timeout_ms=_REQUEST_MS)
     except ApiError as error:

@@ -97,7 +97,7 @@ def _target(topic_option: str | None) -> str:
 
 
 def _collision(group: str) -> str:
-    """A task's group has the name of the driver's group of another write, such as `export` and `export-1`."""
+    """Return the error message for two writes that need the same group, such as `export` and `export-1`."""
     write, _, task = group.rpartition("-")
     return (
         f"the writes {write} and {group} collide, because task {task} of the first and the driver of the second both "

@@ -27,7 +27,10 @@ _BACKOFF_MS = 20
 
 @dataclass(frozen=True, slots=True)
 class Marker:
-    """The offset is that of the next batch, so 0 is the place of a marker before there is one."""
+    """The record of a batch's rows in one topic, which is stored as a group's committed offset.
+
+    The offset is that of the next batch, so 0 is the place of a marker before there is one.
+    """
 
     batch: int
     topic: str
@@ -43,7 +46,7 @@ class Marker:
         return topic == self.topic or self.rows.details is None
 
     def text(self) -> str:
-        """As metadata of an offset, which `odradek.client.groups.bookkeeping` must recognize.
+        """Encode the marker as an offset's metadata, which `odradek.client.groups.bookkeeping` must recognize.
 
         Earlier releases fail on a fourth key but ignore a task's `tasks`, so that is where the newer fields go.
         """
@@ -66,7 +69,10 @@ def as_offsets(markers: Iterable[Marker]) -> dict[Partition, tuple[int, str]]:
 
 
 def newest(markers: Iterable[Marker]) -> Marker | None:
-    """Within a batch, a task's marker comes first, and then the driver's that has the most tasks."""
+    """Return the marker of the latest batch.
+
+    Within a batch, a task's marker comes first, and then the driver's that has the most tasks.
+    """
     return max(markers, key=lambda each: (each.batch, not each.tasks, each.tasks), default=None)
 
 
@@ -91,7 +97,10 @@ def read_markers(
 def of_living_topics(
     client: ClusterClient, clock: Clock, options: WriteOptions, markers: Collection[Marker]
 ) -> list[Marker]:
-    """Without those of deleted or recreated topics, which a coordinator keeps if it has missed the deletion."""
+    """Return the markers without those of deleted or recreated topics.
+
+    A coordinator keeps such markers if it has missed the deletion.
+    """
     ids = {each.topic: each.topic_id for each in markers if each.topic_id != ZERO_UUID}
     if not ids:
         return list(markers)

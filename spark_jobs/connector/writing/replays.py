@@ -41,7 +41,7 @@ class Place:
 
     @property
     def transactional_id(self) -> str:
-        """Of the task, whatever its attempt; its consumer group has the same name."""
+        """The task's transactional id, which is the same for all attempts and also names its consumer group."""
         return f"{self.write}-{self.task}"
 
     @property
@@ -116,7 +116,7 @@ def _for_other_topics(tasks: Sequence[Prepared], markers: Sequence[Marker], cont
 
 
 def may_be_new(place: Place) -> ReplayError:
-    """For a write that does not know its batch."""
+    """Return the error for a write that does not know its batch, and whose rows may be new ones."""
     job = ". To repeat a batch job outside foreachBatch, set odradek.batch.id to 0" if place.is_ambiguous else ""
     return ReplayError(f"{place.batch_name} was already committed, and these rows may be new ones. {NUMBER_CURE}{job}")
 

@@ -20,7 +20,10 @@ _UUID = re.compile(r"[0-9a-f-]{36}")
 
 
 def run_of(context: Any) -> str | None:
-    """The same for all batches between a query's start and its end: its job group, or its session in Spark Connect."""
+    """Return what identifies a query's run: its job group, or its session in Spark Connect.
+
+    It is the same for all batches between the query's start and its end.
+    """
     session = _CONNECT_SESSION.search(context.getLocalProperty("spark.job.tags") or "")
     return context.getLocalProperty("spark.jobGroup.id") or (session[1] if session else None)
 
@@ -39,7 +42,7 @@ class Commit(NamedTuple):
 
 
 def last_commit(servers: str, write: str) -> Commit | None:
-    """On the driver. None in doubt."""
+    """Return a write's last commit as this driver has noted it, or None in doubt."""
     with contextlib.suppress(OSError, ValueError):
         if (file := scratch_file("commit", servers, write)) is not None:
             return Commit(*json.loads(file.read_text()))
@@ -66,7 +69,7 @@ def warn_of_speculation() -> None:
 
 
 def warn_of_speculation_in_task(context: Any) -> None:
-    """Once on each executor."""
+    """Warn that speculative execution is on, if it is, once on each executor."""
     if is_speculative(context.getLocalProperty(SPECULATION)):
         with contextlib.suppress(OSError):
             if (file := scratch_file("speculation")) is not None:

@@ -81,7 +81,10 @@ class _Write:
         self.token = new_token()
 
     def __getstate__(self) -> dict[str, Any]:
-        """Spark pickles only the writer that it gives to tasks, and does so before they start."""
+        """Record an effectively-once write as unfinished when Spark pickles it.
+
+        Spark pickles only the writer that it gives to tasks, and does so before they start.
+        """
         if self._options.effectively_once:
             self._unfinished.add(self.token)
         return vars(self)
@@ -120,7 +123,10 @@ class _Write:
                 abort_earlier_run(client, place.write, len(prepared))
 
     def abort(self, messages: list[WriterCommitMessage | None], token: str | None) -> None:
-        """`token` is that of the tasks' writer, if it is known."""
+        """Abort the transactions of an effectively-once write.
+
+        `token` is that of the tasks' writer, if it is known.
+        """
         if self._options.effectively_once:
             prepared, tokens = _reported(messages)
             tokens = {token} if token else tokens or self._unfinished.tokens()
@@ -203,7 +209,7 @@ def write_once(
     batches: Iterator[pa.RecordBatch],
     token: str | None = None,
 ) -> Written:
-    """The rows in a transaction that the driver commits, except those for topics that have this batch already."""
+    """Write the rows in a transaction that the driver commits, except for topics that have this batch already."""
     begun = once.begin(client, clock, options, place, token)
     transaction, tallies = begun.transaction, Tallies(options.topic)
     producer = Producer(options, client, clock, transaction)
@@ -302,7 +308,11 @@ class _Spread:
         )
 
     def _partitions(self, columns: Columns, rows: Int64s, given: Any, topic: str, count: int) -> Int64s:
-        """By the partition column, else by the key's hash, else in runs that change partition with each batch."""
+        """Choose each row's partition.
+
+        The partition column decides, or else the key's hash. Other rows go in runs that change partition with each
+        batch.
+        """
         targets = Slices(columns.keys.data, columns.keys.edges[rows]).hashes()
         keyless = targets < 0
         targets %= count

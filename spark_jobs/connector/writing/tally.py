@@ -22,7 +22,10 @@ _MASK = 2**63 - 1
 
 @dataclass(frozen=True, slots=True)
 class Tally:
-    """Markers store these numbers, so the way to compute them is a format."""
+    """The count and checksums of some rows.
+
+    Markers store these numbers, so the way to compute them is a format.
+    """
 
     records: int = 0
     checksum: int = 0
@@ -31,7 +34,7 @@ class Tally:
     """Of headers and partitions as well. None if the marker is of a release that left them out."""
 
     def matches(self, other: Tally, *, content: bool = True) -> bool:
-        """Without `content`, equal counts suffice."""
+        """Whether two tallies are of the same rows. Without `content`, equal counts suffice."""
         has_details = self.details == other.details or None in (self.details, other.details)
         return self.records == other.records and (not content or (self.checksum == other.checksum and has_details))
 
@@ -48,7 +51,7 @@ def total(tallies: Iterable[Tally]) -> Tally:
 
 
 def columns_of(table: pa.RecordBatch) -> dict[str, Any]:
-    """By their names in lower case."""
+    """Return a table's columns by their lower-cased names."""
     return {name.lower(): table.column(index) for index, name in enumerate(table.schema.names)}
 
 
@@ -72,7 +75,7 @@ class Tallies:
         self.by_topic: dict[str, Tally] = {}
 
     def add(self, table: pa.RecordBatch, topics: Mapping[str, npt.NDArray[np.int64]]) -> None:
-        """`topics` is the table's `rows_by_topic`. Raises RowError."""
+        """Add a table's rows to the tallies. `topics` is the table's `rows_by_topic`. Raises RowError."""
         columns, count = columns_of(table), table.num_rows
         plain = np.full(count, zlib.crc32((self._option or "").encode()), np.uint64)
         for name in ("key", "value", *(("topic",) if self._option is None else ())):

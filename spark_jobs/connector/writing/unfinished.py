@@ -23,7 +23,10 @@ ENDED_OPTION = "odradek.internal.program.ended"
 
 
 class ProgramEndedError(Exception):
-    """The JVM outlives its program for a moment, and nobody would abort a write that began then."""
+    """A write was about to start after its program had ended.
+
+    The JVM outlives its program for a moment, and nobody would abort a write that began then.
+    """
 
 
 def new_token() -> str:
@@ -33,7 +36,10 @@ def new_token() -> str:
 
 @dataclass(frozen=True, slots=True)
 class Unfinished:
-    """Files that cannot be written or read are left out, so that no write fails for them."""
+    """The tokens of a sink's unfinished writes, as one file each.
+
+    Files that cannot be written or read are left out, so that no write fails for them.
+    """
 
     stem: str | None
     """The path of the files without their tokens. None outside Spark."""
@@ -44,7 +50,7 @@ class Unfinished:
 
     @classmethod
     def of(cls, options: Mapping[str, str], columns: str) -> Unfinished:
-        """For a sink with these lower-cased options, in a process that Spark has started on the driver."""
+        """Return the record of a sink with these lower-cased options, in a process of Spark on the driver."""
         if RECORD_OPTION in options:
             return cls(options[RECORD_OPTION], ended=options.get(ENDED_OPTION, ""))
         stem = scratch_file("write", sorted(options.items()), columns)
@@ -52,7 +58,7 @@ class Unfinished:
         return cls(None if stem is None else str(stem), "checkpointlocation" in options)
 
     def add(self, token: str) -> None:
-        """Raises ProgramEndedError if the program may have missed the token."""
+        """Record a write as unfinished. Raises ProgramEndedError if the program may have missed the token."""
         if self.stem is not None:
             with contextlib.suppress(OSError):
                 Path(f"{self.stem}.{token}").touch()
@@ -65,7 +71,7 @@ class Unfinished:
                 Path(f"{self.stem}.{token}").unlink()
 
     def tokens(self) -> set[str]:
-        """Those that belong to the query which asks, if it has an unfinished write."""
+        """Return the tokens that belong to the query which asks, if it has an unfinished write."""
         found = self.all_tokens()
         return found if self.is_exclusive or len(found) == 1 else set()
 

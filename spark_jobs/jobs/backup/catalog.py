@@ -55,7 +55,7 @@ Catalog = dict[str, Topic]
 
 
 def read_catalog(files: Files) -> Catalog:
-    """Empty for an archive of release 0.11 or earlier."""
+    """Read an archive's catalog, which is empty for an archive of release 0.11 or earlier."""
     found = Notes(files, NOTES).read()
     return {
         name: Topic(**{**each, "commits": [Commit(*row) for row in each["commits"]]}) for name, each in found.items()

@@ -50,7 +50,7 @@ class Keeper:
     def __init__(
         self, files: Files, source: Mapping[str, str], rows: Callable[[], Any], registry: RegistryAdmin | None
     ) -> None:
-        """``source`` has the source's options, and ``rows`` returns the archive's records."""
+        """Prepare for one run. ``source`` has the source's options, and ``rows`` returns the archive's records."""
         self._files, self._registry = files, registry
         self._options = ReadOptions.parse(source, streaming=True)
         self._tombstones = TombstoneWatch(files, source, rows, SystemClock())

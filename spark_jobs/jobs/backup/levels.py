@@ -21,7 +21,7 @@ _LEVEL = "compatibility"
 
 
 def read_levels(files: Files) -> dict[str, str]:
-    """Empty if the archive has none."""
+    """Read the archived compatibility levels, which are empty if the archive has none."""
     return Notes(files, NOTES).read()
 
 
@@ -38,7 +38,10 @@ def update_levels(files: Files, registry: RegistryAdmin, subjects: Iterable[str]
 
 
 def current_levels(registry: RegistryAdmin, subjects: Iterable[str]) -> dict[str, str]:
-    """Of the subjects that exist, so that an emptied registry replaces no level. Raises RegistryError."""
+    """Fetch the compatibility levels of these subjects and their contexts. Raises RegistryError.
+
+    Only subjects that exist count, so that an emptied registry replaces no level.
+    """
     existing = [each for each in subjects if registry.versions(each)]
     return {scope: level for scope in _contexts(existing) + existing if (level := _level(registry, scope))}
 

@@ -21,7 +21,10 @@ _NOTES = f"{STATE}/progress"
 
 
 def noted_position(files: Files) -> Position | None:
-    """None before the first batch, and in an archive of release 0.11 or earlier."""
+    """Return the position that the archive has noted.
+
+    It is None before the first batch, and in an archive of release 0.11 or earlier.
+    """
     found = Notes(files, _NOTES).read()
     return Position.parse(found["position"]) if found else None
 

@@ -63,7 +63,7 @@ def likely_ids(tallies: Iterable[Tally]) -> dict[str, bool]:
 
 
 def merged(one: dict[str, bool], other: dict[str, bool]) -> dict[str, bool]:
-    """An id is sure if either says so."""
+    """Merge two mappings of prefixes to whether they surely name a schema. An id is sure if either says so."""
     return one | {prefix: is_sure or one.get(prefix, False) for prefix, is_sure in other.items()}
 
 

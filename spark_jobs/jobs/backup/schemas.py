@@ -24,7 +24,10 @@ _SHOWN_IDS = 10
 
 @dataclass
 class Schemas:
-    """`named` and `versions` are by topic and prefix, because topics that share an id have their own subjects."""
+    """The schemas in an archive.
+
+    `named` and `versions` are by topic and prefix, because topics that share an id have their own subjects.
+    """
 
     named: Named = field(default_factory=dict)
     versions: dict[str, dict[str, list[Version]]] = field(default_factory=dict)
@@ -36,7 +39,7 @@ class Schemas:
 
     @classmethod
     def read(cls, files: Files) -> Schemas | None:
-        """None for an archive of release 0.11 or earlier."""
+        """Read an archive's schemas, or return None for an archive of release 0.11 or earlier."""
         if not (found := Notes(files, NOTES).read()):
             return None
         versions = {
@@ -83,7 +86,10 @@ class Schemas:
         return list({each[:2]: each for versions in copied for each in versions}.values())
 
     def _copy(self, registry: RegistryAdmin, topic: str, prefix: str) -> str | None:
-        """Returns why the schema cannot be had. Raises RegistryError if the registry does not respond."""
+        """Copy the versions that have an id, with all that they refer to. Returns why that fails, or None.
+
+        Raises RegistryError if the registry does not respond.
+        """
         versions: dict[tuple[str, int], Version] = {}
         try:
             holders = registry.holders(number_of(prefix))
@@ -112,7 +118,7 @@ def import_schemas(registry: RegistryAdmin, subjects: Subjects, levels: Mapping[
 
 
 def _is_subject_of(subject: str, topic: str) -> bool:
-    """By the strategies that name subjects after topics."""
+    """Whether a subject belongs to a topic, by the strategies that name subjects after topics."""
     return subject.removeprefix(context_of(subject)).startswith(f"{topic}-")
 
 

@@ -19,9 +19,10 @@ TABLES = "offsets"
 
 
 class Table:
-    """The records before `position` are copied. The copies of later ones can only lie at or after `target_ends`.
+    """A mirror's stored progress, with the stretches that translate source offsets to the target's.
 
-    All partitions are named as in the source.
+    The records before `position` are copied. The copies of later ones can only lie at or after `target_ends`. All
+    partitions are named as in the source.
     """
 
     def __init__(self, files: Files) -> None:
@@ -53,7 +54,10 @@ class Table:
         self.position, self.stretches, self.target_ends = position, merged, ends
 
     def _derived_position(self, checkpoint: Checkpoint, batch: int | None) -> Position | None:
-        """Without a table, or with one of release 0.11 or earlier, which names a batch of the checkpoint."""
+        """Derive the position where none is stored, from the checkpoint or the stretches.
+
+        That is so without a table, or with one of release 0.11 or earlier, which names a batch of the checkpoint.
+        """
         if batch is None:
             return checkpoint.reached()
         copied = {place: each[-1].end for place, each in self.stretches.items()}

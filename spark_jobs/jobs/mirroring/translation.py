@@ -56,10 +56,10 @@ def translated(stretches: Sequence[Stretch], offset: int) -> int | None:
 
 
 def to_json(stretches: Iterable[Stretch]) -> list[list[int]]:
-    """For the file of the table."""
+    """Convert stretches to the rows of the table's file."""
     return [list(each) for each in stretches]
 
 
 def from_json(rows: Iterable[Any]) -> list[Stretch]:
-    """Back from the file."""
+    """Convert the rows of the table's file to stretches."""
     return [Stretch(*row) for row in rows]

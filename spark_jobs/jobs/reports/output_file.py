@@ -13,9 +13,10 @@ from odradek.spark_jobs.options.locations import local_path
 
 
 class OutputFile:
-    """Create it before the job's work, so that a bad location fails early. Raises click.ClickException.
+    """A file that a job writes for its user, at a local path or a URI.
 
-    `session` returns the Spark session, and is called only for a URI that is not local.
+    Create it before the job's work, so that a bad location fails early. Raises click.ClickException. `session` returns
+    the Spark session, and is called only for a URI that is not local.
     """
 
     def __init__(self, option: str, location: str, session: Callable[[], Any]) -> None:
@@ -44,7 +45,10 @@ class OutputFile:
             self._files.write(self._name, text)
 
     def _is_there(self) -> bool:
-        """Raises IsADirectoryError: `Files.delete` would remove a directory with all its contents."""
+        """Whether the file exists.
+
+        Raises IsADirectoryError for a directory, which `Files.delete` would remove with all its contents.
+        """
         if not self._files.exists(self._name):
             return False
         if [name for name, _ in self._files.list(self._name)] != [self._name]:

@@ -57,11 +57,11 @@ class Times:
 
     @classmethod
     def of(cls, told: dict[str, Any]) -> Times:
-        """As `told` has said it, after its way through JSON."""
+        """Rebuild a histogram from the result of `told`, after its way through JSON."""
         return cls(told["power"], {int(bar): count for bar, count in told["counts"].items()})
 
     def told(self) -> dict[str, Any]:
-        """For JSON."""
+        """Return the histogram as a dictionary for JSON."""
         return {"power": self.power, "counts": self.counts}
 
     def add(self, millis: np.ndarray[Any, Any]) -> None:

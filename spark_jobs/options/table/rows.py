@@ -29,7 +29,7 @@ class Option(NamedTuple):
 
 
 def _row(taken: Taken, name: str, where: str, default: str, why: str, *, connector: str | None = None) -> Option:
-    """``connector`` is the connector's default, if that is another."""
+    """Build a row of the table. ``connector`` is the connector's default, if that is another."""
     return Option(name, where, connector or default, default, taken, why)
 
 

@@ -45,7 +45,7 @@ class _Writer(NamedTuple):
 
 
 class AvroDecoder:
-    """For one reader schema. Writers' schemas are parsed once each."""
+    """Decodes Avro payloads as one reader schema. Writers' schemas are parsed once each."""
 
     def __init__(self, reader: Schema) -> None:
         parsed, named = parse_avro(reader)

@@ -39,7 +39,10 @@ _FLOAT_SIZES = {"float": 4, "double": 8}
 
 
 def avro_program(writer: AvroType, reader: AvroType) -> Program | None:
-    """For a writer schema that does not contain itself."""
+    """Plan the program that reads a writer's payloads as the reader's type; None if only the row decoder can.
+
+    The writer schema must not contain itself.
+    """
     return Program.planned(AvroLoop, lambda nodes: _Planner(nodes, writer).value(writer, reader, RECORDS))
 
 
@@ -50,7 +53,10 @@ class _Planner:
     def value(
         self, writer: AvroType, reader: AvroType, scope: int, siblings: Sequence[AvroType] = ()
     ) -> tuple[int, Build]:
-        """`siblings` are the branches of the writer's union, if `writer` is one of them."""
+        """Plan one value, and return its node and the function that builds its array.
+
+        `siblings` are the branches of the writer's union, if `writer` is one of them.
+        """
         kind = column_type(reader)
         if writer.kind == "union":
             return self._union(writer, reader, scope)
@@ -137,7 +143,7 @@ class _Planner:
 
 
 def _default(record: int, field: Field) -> Build:
-    """For a field that the writer's record lacks."""
+    """Return the builder of a field that the writer's record lacks, which uses the field's default."""
     kind, value = column_type(field.type), None
     with contextlib.suppress(ValueError):
         if field.default is not NO_DEFAULT:

@@ -39,7 +39,10 @@ class Plan(NamedTuple):
 
 
 def resolve(writer: AvroType, reader: AvroType) -> Plan:
-    """Types that do not match fail only the records that contain them, as a union's unused branch must not fail."""
+    """Return the plan for reading a writer's payloads as the reader's type.
+
+    Types that do not match fail only the records that contain them, as a union's unused branch must not fail.
+    """
     resolver = _Resolver()
     plan = resolver.plan(writer, reader)
     if not (isinstance(plan.schema, dict) and plan.schema["type"] == "record"):
@@ -58,7 +61,10 @@ class _Resolver:
         self._unread: dict[tuple[AvroType, bool], Any] = {}
 
     def plan(self, writer: AvroType, reader: AvroType, siblings: Sequence[AvroType] = ()) -> Plan:
-        """`siblings` are the branches of the writer's union, if `writer` is one of them."""
+        """Plan how to read one type as another.
+
+        `siblings` are the branches of the writer's union, if `writer` is one of them.
+        """
         if writer.kind == "union":
             return self._union([self.plan(each, reader, writer.children) for each in writer.children])
         is_union = reader.kind == "union"
@@ -162,7 +168,10 @@ class _Resolver:
 
 
 def best_match(writer: AvroType, candidates: Sequence[AvroType], siblings: Sequence[AvroType]) -> AvroType | None:
-    """The same type if there is one, then an alias, the same name in another namespace, and last a promotion."""
+    """Return the reader's candidate that a writer's type resolves to, or None.
+
+    The same type is best, then an alias, then the same name in another namespace, and last a promotion.
+    """
     size = writer.attributes.get("size")
     same = [each for each in candidates if each.kind == writer.kind and each.attributes.get("size") == size]
     short = _unqualified(writer.name)
@@ -183,7 +192,7 @@ def _unqualified(name: str) -> str:
 
 
 def _aliases(avro: AvroType) -> list[str]:
-    """As full names."""
+    """Return a type's aliases as full names."""
     namespace = avro.name.removesuffix(_unqualified(avro.name))
     return [each if "." in each else namespace + each for each in avro.attributes.get("aliases", ())]
 

@@ -32,7 +32,10 @@ class ResolutionError(ValueError):
 
 
 def scalar_converter(writer: AvroType, reader: AvroType) -> Convert | None:
-    """For scalars whose underlying types match; None if the value is used as it is. Raises ResolutionError."""
+    """Return the function from the writer's scalar to the reader's, or None if the value is used as it is.
+
+    The underlying types must match. Raises ResolutionError.
+    """
     if reader.kind == "enum":
         return _symbols(writer, reader)
     if reader.kind in ("float", "double"):
@@ -113,7 +116,7 @@ def default_value(avro: AvroType, default: Any) -> Any:
 
 
 def _union_default(union: AvroType, default: Any) -> Any:
-    """The default belongs to the first branch that it fits."""
+    """Convert a union's default, which belongs to the first branch that it fits."""
     for branch in union.children:
         try:
             value = default_value(branch, default)

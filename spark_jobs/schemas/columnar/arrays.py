@@ -61,7 +61,7 @@ def assembled(
 
 
 def numbers(kind: pa.DataType, valid: Mask, values: npt.NDArray[Any]) -> pa.Array:
-    """Booleans, floats, or integers of any meaning. Integers lose their high bits."""
+    """Build an array of booleans, floats, or integers of any meaning. Integers lose their high bits."""
     if kind == pa.bool_():
         return assembled(kind, valid, [np.packbits(values != 0, bitorder="little")])
     with np.errstate(invalid="ignore"):  # a signalling NaN
@@ -89,14 +89,17 @@ def floats(bits: Int64s, size: int) -> npt.NDArray[Any]:
 
 
 def exact_floats(integers: pa.Array, kind: pa.DataType) -> pa.Array:
-    """Refuses the integers beyond those that the type holds without a gap."""
+    """Cast integers to floats, refusing those beyond the range that the type holds without a gap."""
     values, limit = integers_of(integers), 2 ** (24 if kind == pa.float32() else 53)
     refuse(((values > limit) | (values < -limit)) & valid_of(integers))
     return integers.cast(kind)
 
 
 def each_built(builds: Iterable[Callable[[Any], T]], given: Any) -> list[T]:
-    """For the parts of the same values. What any of them refuses is refused at once, so one more run is enough."""
+    """Run the builders of the parts of the same values, and return their results.
+
+    What any of them refuses is refused at once, so one more run is enough.
+    """
     built, refused = [], []
     for build in builds:
         try:

@@ -66,7 +66,7 @@ class Cells:
         return assembled(kind, self.written(node) if valid is None else valid, [offsets, content])
 
     def offsets(self, node: int) -> Int64s:
-        """Of the items of an array or map."""
+        """Return the offsets of the items of an array or map node."""
         found = np.zeros(self.count(node) + 1, np.int64)
         np.cumsum(self.values(node), out=found[1:])
         return found
@@ -114,7 +114,10 @@ class Program:
     def planned(
         cls, loop: type[payload_loops.Loop], plan: Callable[[Nodes], tuple[int, Build]], **more: Any
     ) -> Program | None:
-        """`plan` adds nodes and returns the root. None if the schema is left to the row decoder."""
+        """Build a program by `plan`, which adds nodes and returns the root.
+
+        Returns None if the schema is left to the row decoder.
+        """
         if not is_compiled():
             return None
         nodes = Nodes()

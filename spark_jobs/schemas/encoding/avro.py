@@ -40,13 +40,13 @@ def avro_writer(schema: Schema, kind: pa.DataType) -> Write:
 
 
 class _Planner:
-    """Only in a `recursive` schema may a record be JSON text."""
+    """Plans the functions that write columns as Avro. Only in a `recursive` schema may a record be JSON text."""
 
     def __init__(self, recursive: Schema | None) -> None:
         self._recursive = recursive
 
     def value(self, avro: AvroType, kind: pa.DataType) -> Write:
-        """For values that may be null."""
+        """Return the function that writes a column as this Avro type. Its values may be null."""
         if avro.kind == "union":
             return self._union(avro, kind)
         if avro.kind == "null" and kind == pa.null():
@@ -82,7 +82,7 @@ class _Planner:
         return lambda values: [piece for write in writes for piece in write(values)]
 
     def _default(self, field: Field) -> bytes:
-        """For a field that the column lacks; null if there is no default."""
+        """Encode the default of a field that the column lacks, or null if it has none."""
         avro, faults = field.type, dict[int, str]()
         if avro.kind in ("array", "map") and field.default in ([], {}):
             return b"\0"
@@ -162,7 +162,7 @@ _STRING = AvroType("string")
 
 
 def _distance(avro: AvroType, kind: pa.DataType) -> tuple[bool, ...]:
-    """The column's own type is the nearest, and then one of its family."""
+    """Return the sort key of an Avro type for a column: its own type is the nearest, then one of its family."""
     if avro.kind == "union":
         return min((_distance(each, kind) for each in avro.members), default=())
     own = column_type(avro) if avro.kind in SCALARS else pa.null()
@@ -170,7 +170,10 @@ def _distance(avro: AvroType, kind: pa.DataType) -> tuple[bool, ...]:
 
 
 def _record_distance(record: AvroType, kind: pa.DataType) -> tuple[bool, list[tuple[bool, ...]]]:
-    """A record with exactly the struct's fields is the nearest, and then one with nearer types."""
+    """Return the sort key of an Avro record for a struct.
+
+    A record with exactly the struct's fields is the nearest, and then one with nearer types.
+    """
     types = {each.name: each.type for each in record.fields}
     fields = [_distance(types[name], kind[index].type) for name, index in v.matched(kind, types).items()]
     return len(types) > len(fields), sorted(fields)
@@ -262,7 +265,7 @@ def _uuids(values: Values) -> Pieces:
 
 
 def _bytes(avro: AvroType, kind: pa.DataType) -> Write:
-    """Of ``bytes`` or ``fixed``, without a length."""
+    """Return the function that writes a column as ``bytes`` or ``fixed``, without a length."""
     size = avro.attributes["size"] if avro.kind == "fixed" else None
     precision, scale = avro.attributes.get("precision", 0), avro.attributes.get("scale", 0)
 

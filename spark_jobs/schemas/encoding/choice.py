@@ -62,7 +62,10 @@ class Choice:
             raise ValueError("schema is empty; omit it to derive one from the column")
 
     def schema(self, registry: Registry, column: pa.DataType) -> Schema:
-        """One that the column's type fits. Raises RegistryError and UnsupportedSchemaError."""
+        """Find or register the chosen schema, and check that the column's type fits it.
+
+        Raises RegistryError and UnsupportedSchemaError.
+        """
         if self.schema_id is not None:
             found = registry.by_id(self.schema_id)
         elif self.text is None and not self.register:
@@ -114,7 +117,7 @@ class Choice:
         return registry.by_id(RegistryAdmin(**vars(registry)).register(subject, _content(wanted)))
 
     def _check_fit(self, wanted: Schema, column: pa.DataType) -> None:
-        """A schema that does not fit is not registered."""
+        """Raise UnsupportedSchemaError unless the column fits a schema that is about to be registered."""
         try:
             writer(wanted, column, self.message)
             if wanted.kind == PROTOBUF and column == pa.null():  # no writer has been planned
@@ -147,7 +150,10 @@ def _is_unchecked(registry: Registry, subject: str) -> bool:
 
 @functools.lru_cache(maxsize=256)
 def _last_derived(*key: object) -> list[Schema]:
-    """Holds at most one schema, so that a ``foreachBatch`` function does not read all versions for every batch."""
+    """Return the cached list that holds the last schema derived for a key, if there is one.
+
+    It keeps a ``foreachBatch`` function from reading all versions for every batch.
+    """
     return []
 
 
@@ -227,7 +233,10 @@ def column_type(kind: Any) -> pa.DataType:
 
 
 def _check(kind: Any) -> None:
-    """Arrow would show a variant, for one, as the struct that stores it."""
+    """Raise ValueError for a Spark type that no format has.
+
+    Arrow would show a variant, for one, as the struct that stores it.
+    """
     if isinstance(kind, types.StructType):
         for each in kind.fields:
             with in_field(each.name):

@@ -28,7 +28,7 @@ logger = logging.getLogger("spark_jobs.schemas.encoding.encoder")
 
 @functools.lru_cache(maxsize=32)
 def writer(schema: Schema, kind: pa.DataType, message: str | None) -> v.Write:
-    """From values other than null to whole records. Raises UnsupportedSchemaError."""
+    """Return the function that writes values other than null as framed records. Raises UnsupportedSchemaError."""
     schema.check_kind(message)
     if not 0 <= schema.id <= MAX_SCHEMA_ID:
         raise UnsupportedSchemaError(f"the schema id {schema.id} does not fit in four bytes")
@@ -56,7 +56,10 @@ def encode(schema: Schema, column: pa.Array, message: str | None = None) -> tupl
 
 @functools.lru_cache(maxsize=256)
 def warn_of_nulls(call: str, mode: str, subject: str | None, part: str | None) -> None:
-    """The cache makes it warn once, although a ``foreachBatch`` function repeats the call for every batch."""
+    """Warn that ``mode="null"`` turns what does not fit into tombstones or null keys.
+
+    The cache makes it warn once, although a ``foreachBatch`` function repeats the call for every batch.
+    """
     if mode != NULL:
         return
     if part == "key":
@@ -73,7 +76,7 @@ def warn_of_nulls(call: str, mode: str, subject: str | None, part: str | None) -
 
 @dataclass
 class Encode(ColumnWork):
-    """Everything that executors need travels in it. They never call the registry."""
+    """Encodes a column on the executors. Everything that they need travels in it, so they never call the registry."""
 
     schema: Schema
     message: str | None
@@ -101,7 +104,10 @@ class Encode(ColumnWork):
         return RecordError(text)
 
     def _letters(self, batch: pa.RecordBatch, errors: dict[int, str]) -> pa.RecordBatch:
-        """The value that failed is JSON, and so is the record's other part unless that is bytes or a string."""
+        """Build the dead letters of the rows that failed.
+
+        The value that failed is JSON, and so is the record's other part unless that is bytes or a string.
+        """
         rows = sorted(errors)
         chosen = batch.take(pa.array(rows))
         columns = dict(zip(chosen.schema.names, chosen.columns, strict=True))

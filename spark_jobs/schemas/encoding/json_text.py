@@ -72,13 +72,16 @@ def undeclared_properties(schema: Schema, kind: pa.DataType) -> list[str]:
 
 
 def as_json(array: pa.Array) -> pa.Array:
-    """Without a schema, and with ``NaN`` and ``Infinity``. Null stays null."""
+    """Encode an array as JSON texts, without a schema, and with ``NaN`` and ``Infinity``. Null stays null."""
     write = _Planner(Checks(translated({}, ())[1])).value([], None, array.type)
     return pc.if_else(array.is_valid(), p.joined(write(Values(array, np.arange(len(array)), {})), len(array)), None)
 
 
 class _Planner:
-    """A value must meet all its `schemas`. `read` is how a reader takes it, if it does: as JSON text, for one."""
+    """Plans the functions that write columns as JSON.
+
+    A value must meet all its `schemas`. `read` is how a reader takes it, if it does: as JSON text, for one.
+    """
 
     def __init__(self, checks: Checks) -> None:
         self._checks = checks
@@ -86,7 +89,7 @@ class _Planner:
         self.undeclared: list[str] = []
 
     def value(self, schemas: Sequence[Node], read: Reader | None, kind: pa.DataType) -> Write:
-        """For values that may be null."""
+        """Return the function that writes a column as JSON. Its values may be null."""
         write = v.present(self._plain(schemas, read, kind), is_required=not self._is_nullable(schemas))
 
         def write_nullable(values: Values) -> Pieces:
@@ -221,7 +224,10 @@ def _text(array: pa.Array) -> pa.Array:
 
 
 def _floats(values: Values) -> Pieces:
-    """With the fewest digits that give the same number. A whole one keeps a point, without which -0 would be 0."""
+    """Write floats with the fewest digits that give the same number.
+
+    A whole one keeps a point, without which -0 would be 0.
+    """
     numbers, texts = values.array.to_numpy(), _text(values.array)
     is_finite = np.isfinite(numbers)
     if not is_finite.all():

@@ -67,7 +67,7 @@ def fixed(numbers: npt.NDArray[Any]) -> pa.Array:
 
 
 def varints(numbers: npt.NDArray[Any]) -> pa.Array:
-    """A negative number takes ten bytes."""
+    """Encode each number as a varint. A negative number takes ten bytes."""
     rest = numbers.astype(np.uint64)
     width = (int(rest.max(initial=0)).bit_length() + 6) // 7
     if width <= 1:

@@ -62,7 +62,10 @@ def _message(message: Any, kind: pa.DataType) -> Write:
 
 
 def _field(field: Any, kind: pa.DataType) -> Write:
-    """For values that may be null. A field without presence cannot hold null, which would be read as zero or empty."""
+    """Return the function that writes a column as a Protobuf field. Its values may be null.
+
+    A field without presence cannot hold null, which would be read as zero or empty.
+    """
     is_required = field.is_required or not field.has_presence
     if kind == pa.null() and not is_required:
         return lambda _: []
@@ -163,7 +166,10 @@ def _integers(name: str, bits: int) -> tuple[int, Write]:
 
 
 def _enum_numbers(values: Values, enum: Any) -> Int64s:
-    """An open enum also takes the number of a value that it does not know, as reading gives it."""
+    """Convert names or integers to an enum's numbers.
+
+    An open enum also takes the number of a value that it does not know, as reading gives it.
+    """
     reason, known = f"is not a value of {enum.full_name}", np.array([each.number for each in enum.values], np.int64)
     if not v.is_text(values.array.type):
         found = v.integers(values, -(2**31), 2**31 - 1, enum.full_name)

@@ -28,7 +28,10 @@ _SHOWN = 60
 
 @dataclass(frozen=True, slots=True)
 class Values:
-    """`rows` has the record of each value. `faults` is shared, and has the first fault of each record."""
+    """The values of one field in all records.
+
+    `rows` has the record of each value. `faults` is shared, and has the first fault of each record.
+    """
 
     array: pa.Array
     rows: Int64s
@@ -78,12 +81,12 @@ class Values:
         return lengths, [replace(self, array=each, rows=rows) for each in parts]
 
     def numbers(self) -> Int64s:
-        """Of integers, dates or timestamps."""
+        """Return integers, dates or timestamps as 64-bit numbers."""
         found: Int64s = self.array.view(f"int{self.array.type.bit_width}").to_numpy().astype(np.int64, copy=False)
         return found
 
     def each(self, convert: Callable[[Any], Any], kind: pa.DataType = BINARY, instead: Any = b"") -> pa.Array:
-        """Converted in Python. Text is given as bytes, and a value that does not fit becomes `instead`."""
+        """Convert each value in Python. Text is given as bytes, and a value that does not fit becomes `instead`."""
         results = []
         array = self.array.cast(BINARY) if is_text(self.array.type) else self.array
         for row, value in zip(self.rows.tolist(), array.to_pylist(), strict=True):
@@ -107,7 +110,7 @@ def among(write: Write, values: Values, mask: Mask) -> Pieces:
 
 
 def present(write: Write, *, is_required: bool) -> Write:
-    """Writes nothing for null."""
+    """Wrap `write` so that it writes nothing for null, and refuses null if the value `is_required`."""
 
     def write_present(values: Values) -> Pieces:
         if not values.array.null_count:
@@ -169,7 +172,7 @@ def fits_float(kind: pa.DataType) -> bool:
 
 
 def texts(values: Values) -> pa.Array:
-    """Spark's strings may hold any bytes."""
+    """Return strings as bytes, refusing those that are not UTF-8. Spark's strings may hold any bytes."""
     try:
         values.array.validate(full=True)
     except pa.ArrowInvalid:
@@ -183,7 +186,10 @@ def booleans(values: Values) -> Int64s:
 
 
 def integers(values: Values, least: int, most: int, name: str) -> Int64s:
-    """Of integers or decimals. Those beyond a signed word come as their 64 bits."""
+    """Convert integers or decimals to integers, refusing those outside `least` to `most`.
+
+    Those beyond a signed word come as their 64 bits.
+    """
     if not pa.types.is_decimal(values.array.type):
         found = values.numbers()
         values.exceed((found < least) | (found > min(most, 2**63 - 1)), name, f"is out of range for {name}")
@@ -195,7 +201,7 @@ def integers(values: Values, least: int, most: int, name: str) -> Int64s:
 
 
 def floats(values: Values, size: int) -> npt.NDArray[Any]:
-    """Of integers or floats, as floats of `size` bytes."""
+    """Convert integers or floats to floats of `size` bytes, refusing those that would change."""
     given = values.array.to_numpy()
     with np.errstate(all="ignore"):
         found: npt.NDArray[Any] = given.astype(f"<f{size}", copy=False)
@@ -210,7 +216,7 @@ def floats(values: Values, size: int) -> npt.NDArray[Any]:
 
 
 def decimals(values: Values, precision: int, scale: int) -> pa.Array:
-    """Of integers or decimals."""
+    """Convert integers or decimals to decimals of this precision and scale, refusing those that do not fit."""
     kind, given = pa.decimal128(precision, scale), values.array.type
     if given == kind:
         return values.array
@@ -238,6 +244,6 @@ def in_calendar(values: Values) -> Int64s:
 
 
 def positions(values: Values, symbols: Sequence[str]) -> Int64s:
-    """Of each string among the symbols, or -1."""
+    """Return the index of each string among the symbols, or -1."""
     found = pc.index_in(values.array, pa.array(symbols, values.array.type)).fill_null(-1)
     return values.of(found).numbers()

@@ -65,14 +65,14 @@ def keywords(schema: Node, kind: Kind) -> set[str]:
 
 
 def _match(pattern: bytes, is_wanted: bool, texts: pa.Array) -> None:
-    """Arrow has RE2 too, so this takes linear time."""
+    """Refuse the texts whose match with a pattern is not as wanted. Arrow has RE2 too, so this takes linear time."""
     if texts.null_count < len(texts):
         matches = pc.match_substring_regex(texts, pattern).fill_null(is_wanted)
         arrays.refuse(matches.to_numpy(zero_copy_only=False) != is_wanted)
 
 
 class Checks:
-    """For the subschemas of one schema. `compile` gives the validator of one."""
+    """Builds the checks of whole arrays for the subschemas of one schema. `compile` gives the validator of one."""
 
     def __init__(self, compile: Callable[[Node], Callable[[Any], Any]]) -> None:
         self._compile = compile
@@ -130,6 +130,9 @@ class Checks:
         return lambda texts: arrays.each_value(texts, lambda text: validate(json.loads(text)), None)
 
     def _validator(self, schema: Node) -> Callable[[Any], Any]:
-        """It is compiled for the first value, as most are for kinds of value that never come."""
+        """Return a subschema's validator, which is compiled only for its first value.
+
+        Most are for kinds of value that never come.
+        """
         compiled = functools.cache(lambda: self._compile(schema))
         return lambda value: compiled()(value)

@@ -56,7 +56,10 @@ class _RecursiveSchemaError(UnsupportedSchemaError):
 
 
 class JsonDecoder:
-    """For one reader schema. A writer's schema is compiled when its first record is read in Python."""
+    """Decodes JSON payloads as one reader schema.
+
+    A writer's schema is compiled when its first record is read in Python.
+    """
 
     def __init__(self, reader: Schema, has_decimal_integers: bool = False) -> None:
         self._integer = UNSIGNED if has_decimal_integers else pa.int64()
@@ -98,7 +101,10 @@ class JsonDecoder:
         return pa.array(values, self.arrow_type)
 
     def program(self, writer: Schema, shape: Shape | None = None) -> Program | None:
-        """With a shape, its arrays have that form instead of the reader's. Raises UnsupportedSchemaError."""
+        """Return the program that decodes a writer's payloads, or None if only the row decoder can.
+
+        With a shape, its arrays have that form instead of the reader's. Raises UnsupportedSchemaError.
+        """
         from odradek.spark_jobs.schemas.json_schema.plan import Target, json_program
 
         root, compile_part = translation(writer)
@@ -212,7 +218,7 @@ def _shaped(shape: Shape) -> tuple[pa.DataType, Reader]:
 
 
 def _record(fields: list[tuple[str, pa.DataType, Reader, Any]]) -> tuple[pa.DataType, Reader]:
-    """Each field has a name, a type, a reader and a default."""
+    """Return the struct type and the reader for fields that each have a name, a type, a reader and a default."""
     return pa.struct([pa.field(name, kind) for name, kind, _, _ in fields]), RecordReader(fields)
 
 
@@ -234,7 +240,7 @@ def _single(kinds: set[str] | None) -> str | None:
 
 
 def _common(one: set[str], other: set[str]) -> set[str]:
-    """Every integer is a number."""
+    """Return the JSON types that are in both sets, given that every integer is a number."""
     is_mixed = ("integer" in one and "number" in other) or ("number" in one and "integer" in other)
     return (one & other) | ({"integer"} if is_mixed else set())
 

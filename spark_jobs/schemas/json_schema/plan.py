@@ -45,9 +45,10 @@ class Target(NamedTuple):
 
 
 def json_program(root: Node, compile: Callable[[Node], Callable[[Any], Any]], target: Target | None) -> Program | None:
-    """`root` is the writer's translated schema, and `compile` gives the validator of a subschema.
+    """Plan the program that validates JSON payloads and reads them as `target`; None if only the row decoder can.
 
-    Without a target it only validates.
+    `root` is the writer's translated schema, and `compile` gives the validator of a subschema. Without a target it only
+    validates.
     """
     return Program.planned(
         JsonLoop, lambda nodes: _Planner(nodes, Checks(compile)).value([root], target, RECORDS), has_scratch=True
@@ -55,7 +56,10 @@ def json_program(root: Node, compile: Callable[[Node], Callable[[Any], Any]], ta
 
 
 class _Planner:
-    """A value that the reader ignores has no target. Its `Build` only checks it, and returns None."""
+    """Plans the nodes that read JSON values.
+
+    A value that the reader ignores has no target. Its `Build` only checks it, and returns None.
+    """
 
     def __init__(self, nodes: Nodes, checks: Checks) -> None:
         self._nodes, self._checks = nodes, checks
@@ -67,7 +71,7 @@ class _Planner:
         nodes.set(self._any, **{kind.value: part for kind, part in self._unchecked.items()})
 
     def value(self, schemas: Sequence[Node], target: Target | None, scope: int) -> tuple[int, Build]:
-        """A value that must meet all `schemas`."""
+        """Plan a value that must meet all `schemas`, and return its node and the function that builds its array."""
         node = self._nodes.add(0, scope)
         wanted = () if target is None else target.kinds
         builds: dict[Kind, Build] = {}
@@ -197,7 +201,10 @@ def _scalars(node: int, kind: Kind, checks: Sequence[Callable[[pa.Array], None]]
 
 
 def _as(values: pa.Array, kind: pa.DataType) -> pa.Array:
-    """An integer that a double cannot hold is refused, since a table may have a column for its exact value."""
+    """Cast values to a type.
+
+    An integer that a double cannot hold is refused, since a table may have a column for its exact value.
+    """
     return arrays.exact_floats(values, kind) if (values.type, kind) == (pa.int64(), pa.float64()) else values.cast(kind)
 
 
@@ -206,7 +213,7 @@ def _normalized(text: str) -> str | None:
 
 
 def _or(parent: int, node: int, build: Build, target: Target, default: Any) -> Build:
-    """With the default where an object lacks the property."""
+    """Wrap `build` so that it gives the default where an object lacks the property."""
     value = None
     with contextlib.suppress(*arrays.MISFITS):
         if type(default) is not int or target.read(default) == default:

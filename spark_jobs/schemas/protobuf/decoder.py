@@ -46,7 +46,7 @@ class _Writer(NamedTuple):
 
 
 class ProtobufDecoder:
-    """For one message of the reader schema: the one with that full name, or the first of the file."""
+    """Decodes payloads as one message of the reader schema: the one with that full name, or the file's first."""
 
     def __init__(self, reader: Schema, message: str | None = None) -> None:
         found = compile_schema(reader)
@@ -62,7 +62,7 @@ class ProtobufDecoder:
         self._writers: dict[int, _Writer] = {}
 
     def read(self, writer: Schema, payload: bytes) -> Any:
-        """The message."""
+        """Parse a payload as the reader's message. Raises RecordError."""
         paths, own_class = remembered(self._writers, writer, self._writer)
         try:
             path, at = message_path(payload)
@@ -115,7 +115,7 @@ class ProtobufDecoder:
 
 @functools.lru_cache(maxsize=4096)
 def _expanded_types(message: Any) -> int:
-    """Counting a message at every use."""
+    """Count the fields of a message and of those within it, counting a message at every use."""
     inner = [each.message_type for each in message.fields if each.message_type is not None and not is_json(each)]
     return len(message.fields) + sum(map(_expanded_types, inner))
 
@@ -267,7 +267,10 @@ def _message_converter(descriptor: Any) -> Callable[[Any], Any]:
 
 
 def _as_json(message: Any) -> str:
-    """Keys are sorted, because the order of a Protobuf map differs between processes."""
+    """Return a message as JSON text.
+
+    Keys are sorted, because the order of a Protobuf map differs between processes.
+    """
     try:
         return json.dumps(message_to_json(message), ensure_ascii=False, sort_keys=True)
     except Exception as error:  # several types, for well-known messages without a JSON form
@@ -328,7 +331,7 @@ def _holds_map(message: Any, field: Any) -> bool:
 
 
 def _values(message: Any, field: Any) -> list[Any]:
-    """Those of a map are its entries, as messages."""
+    """Return a field's values as a list. Those of a map are its entries, as messages."""
     found = getattr(message, field.name)
     if _holds_map(message, field):
         return [found.GetEntryClass()(key=key, value=each) for key, each in found.items()]

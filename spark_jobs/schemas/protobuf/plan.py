@@ -40,8 +40,11 @@ def has_default(field: Any) -> bool:
 def protobuf_program(
     message: Any, kind: pa.DataType, paths: list[bytes], converter: Converter, wrappers: set[str]
 ) -> Program | None:
-    """`paths` name the message in the writer's payloads, `converter` gives the row decoder's function for a field's
-    values, and `wrappers` are read as what they wrap."""
+    """Plan the program that reads payloads as `message`; None if only the row decoder can.
+
+    `paths` name the message in the writer's payloads, `converter` gives the row decoder's function for a field's
+    values, and `wrappers` are read as what they wrap.
+    """
 
     def plan(nodes: Nodes) -> tuple[int, Build]:
         root = nodes.add(ops.RECORD, RECORDS)
@@ -95,7 +98,7 @@ class _Planner:
         return node, lambda cells: cells.collection(node, kind, parts, np.ones(cells.count(node), np.bool_))
 
     def _single(self, field: Any, scope: int, kind: pa.DataType, *, is_optional: bool) -> tuple[int, Build]:
-        """An absent value is null if `is_optional`, and otherwise zero or empty."""
+        """Plan one value of a field. An absent value is null if `is_optional`, and otherwise zero or empty."""
         node = self._nodes.add(_OPS.get(field.type, ops.VARINT), scope)
         if field.message_type is not None:
             return node, self._message(node, field, scope, kind)

@@ -40,7 +40,10 @@ def for_arrays(shape: Shape, store: Store, kind: pa.DataType) -> tuple[Shape, Ca
 
 
 def _value(shape: Shape, store: Store, record: pa.DataType) -> tuple[Shape, Spread]:
-    """`record` is the type of the struct that the store writes to."""
+    """Return the shape to decode a value in, and the function that spreads its array over the store's slots.
+
+    `record` is the type of the struct that the store writes to.
+    """
     routes = store.stores if isinstance(store, ByBranch) else [store]
     if not all(isinstance(each, Routed) for each in routes):
         raise NoProgramError
@@ -119,7 +122,10 @@ def _in_python(store: Store, steps: list[tuple[Path, Any]], record: pa.DataType,
 
 
 def _struct(kind: pa.DataType, parts: Parts, valid: arrays.Mask) -> pa.Array:
-    """Of the parts for one slot, at most one has a value at any position."""
+    """Assemble a struct array from parts, each given with its path.
+
+    Of the parts for one slot, at most one has a value at any position.
+    """
     by_name: dict[str, Parts] = defaultdict(list)
     for path, array in parts:
         by_name[path[0]].append((path[1:], array))

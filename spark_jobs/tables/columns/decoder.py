@@ -68,7 +68,10 @@ def placed(
 
 @dataclass
 class DecodeForTable(Decode):
-    """Its result is a struct with the columns that the schema writes to. `columns` must be `grown` for the schema."""
+    """Decodes the records of one schema into a struct with the table's columns that the schema writes to.
+
+    `columns` must be `grown` for the schema.
+    """
 
     columns: Column | None = None
 

@@ -66,7 +66,7 @@ class RawValues:
     """Values remain bytes."""
 
     def groups(self, records: Any, layout: Layout | None = None) -> Iterator[Group]:
-        """One group."""
+        """Yield all records as one group, with their bytes as the decoded value."""
         yield Group(undecoded(records).records.withColumn(DECODED, f.col("value")), "the binary value")
 
 
@@ -83,7 +83,7 @@ class JsonValues:
         self._fields = tuple(each.name.lower() for each in kind) if pa.types.is_struct(kind) else ()
 
     def groups(self, records: Any, layout: Layout | None = None) -> Iterator[Group]:
-        """One group."""
+        """Yield all records as one group, decoded by the JSON schema."""
         framed = records.withColumn(DECODED, f.concat(f.lit(frame_head(FILE_SCHEMA_ID)), "value"))
         work = Decode(self.registry, self.schema, None, DECODED, DECODED, NULL, None)
         work.has_decimal_integers = self.has_decimal_integers
@@ -175,7 +175,10 @@ class _Written(NamedTuple):
 
 
 def _decoded(schemas: list[_Written], layout: Layout | None) -> Iterator[Group]:
-    """With a layout, schemas change it in the order of their first decodable records. Without one, not at all."""
+    """Yield a decoded group for each schema.
+
+    With a layout, schemas change it in the order of their first decodable records.
+    """
     if layout is None:
         for records, work, name in schemas:
             yield Group(_decode(records, work, work.new_decoder().arrow_type), name)

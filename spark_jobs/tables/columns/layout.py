@@ -196,7 +196,7 @@ def split_columns(record: Column, path: str = "") -> Iterator[str]:
 
 
 def _digest(schema: Schema) -> str:
-    """It ignores what registries format differently."""
+    """Return a short hash of a schema's text, ignoring what registries format differently."""
     text = schema.text
     if schema.kind != PROTOBUF:
         with contextlib.suppress(ValueError, RecursionError):

@@ -38,7 +38,7 @@ def stored(kind: pa.DataType) -> pa.DataType:
 
 
 def conversion(given: pa.DataType, column: pa.DataType, *, is_json: bool) -> Conversion | None:
-    """None if the column holds no value of the given type."""
+    """Return how values of the given type get into a column, or None if it can hold none of them."""
     if is_json and given in (pa.string(), TIMESTAMP):
         if column == TIMESTAMP:
             return Conversion(_timestamp) if given == TIMESTAMP else Conversion(_timestamp_if_any, False)
@@ -106,7 +106,10 @@ def _timestamp(text: str) -> datetime:
 
 
 def _timestamp_if_any(text: str) -> Any:
-    """Digits below a microsecond are dropped. A leap second becomes the last microsecond before it."""
+    """Parse an ISO timestamp with a time zone, or return `MISFIT`.
+
+    Digits below a microsecond are dropped. A leap second becomes the last microsecond before it.
+    """
     is_leap = text[16:19] == ":60"
     try:
         found = datetime.fromisoformat((f"{text[:17]}59{text[19:]}" if is_leap else text).upper())

@@ -86,7 +86,7 @@ def choices(siblings: Sequence[Sibling], *, can_widen: bool) -> str:
 
 
 def new_siblings(layout: Layout) -> list[Sibling]:
-    """Those that the layout has gained."""
+    """Return the sibling columns that the layout has gained."""
 
     def within(column: Column, stored: Column | None, path: Path, shown: str) -> Iterator[Sibling]:
         for name, each in column.children.items():

@@ -94,7 +94,10 @@ class _Struct:
 
 
 class EventReader:
-    """`id_columns` replace the key's fields as the identity. `placeholder` is ``unavailable.value.placeholder``."""
+    """Reads records as Debezium's change events.
+
+    `id_columns` replace the key's fields as the identity. `placeholder` is ``unavailable.value.placeholder``.
+    """
 
     def __init__(
         self,
@@ -111,7 +114,10 @@ class EventReader:
         self._recent: dict[str, tuple[str, _Struct]] = {}
 
     def read(self, key: bytes | None, value: bytes | None, headers: Headers = ()) -> Event:
-        """Raises RecordError, and RegistryError or MissingPackageError if the record is not at fault."""
+        """Decode a record as a change event.
+
+        Raises RecordError, and RegistryError or MissingPackageError if the record is not at fault.
+        """
         try:
             return self._event(key, value, headers)
         except (RecordError, MissingPackageError):

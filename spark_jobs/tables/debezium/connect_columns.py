@@ -54,7 +54,10 @@ _ARROW = {
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """`convert` takes a value other than null from JSON or Avro. It raises ValueError if the column cannot hold it."""
+    """A column's type, with the conversion of its values.
+
+    `convert` takes a value other than null from JSON or Avro. It raises ValueError if the column cannot hold it.
+    """
 
     type: Type
     convert: Callable[[Any], Any]
@@ -154,12 +157,18 @@ def _double(value: Any) -> float:
 
 
 def _float(value: Any) -> float:
-    """JSON has the shortest digits of a 32-bit number, and Avro its bits. Both give the same ``double``."""
+    """Round a value to a 32-bit float.
+
+    JSON has the shortest digits of a 32-bit number, and Avro its bits. Both give the same ``double``.
+    """
     return float(struct.unpack("f", struct.pack("f", _double(value)))[0])
 
 
 def _exact_double(value: Any) -> float:
-    """The digits that Java writes for a double are not always the nearest, but less than one in the last place off."""
+    """Convert a number to a double, or raise ValueError if that loses digits.
+
+    The digits that Java writes for a double are not always the nearest, but less than one in the last place off.
+    """
     if (nearest := float(value)) == value or isinstance(value, float):
         return nearest
     digits = len("".join(map(str, value.as_tuple().digits)).rstrip("0"))
@@ -175,7 +184,7 @@ def _text(value: Any) -> str:
 
 
 def _json_text(value: Any) -> str:
-    """The standard encoder cannot write the digits of a Decimal."""
+    """Write a value as compact JSON, with the digits of a Decimal, which the standard encoder cannot write."""
     if isinstance(value, dict):
         return "{" + ",".join(f"{_json_text(key)}:{_json_text(each)}" for key, each in value.items()) + "}"
     if isinstance(value, list):
@@ -196,7 +205,7 @@ def _map(keys: Column, values: Column) -> Column:
 
 
 def _number(value: Any, scale: int) -> decimal.Decimal:
-    """From the unscaled bytes, or from the number that ``decimal.format=NUMERIC`` writes."""
+    """Read a decimal from its unscaled bytes, or from the number that ``decimal.format=NUMERIC`` writes."""
     if type(value) in (int, decimal.Decimal):
         return decimal.Decimal(value)
     unscaled = _bytes(value)
@@ -233,7 +242,10 @@ def _variable_decimal(value: Any) -> str:
 def _in_range(
     convert: Callable[[Any], Any], infinities: tuple[Any, Any], first: Any, last: Any
 ) -> Callable[[Any], Any]:
-    """The two sets of `infinities` become the `first` and the `last` time that Python has."""
+    """Wrap `convert` so that a time outside the years 1 to 9999 raises ValueError.
+
+    The two sets of `infinities` become the `first` and the `last` time that Python has.
+    """
 
     def checked(value: Any) -> Any:
         if type(value) in (int, str) and any(value in each for each in infinities):
@@ -268,7 +280,10 @@ def _nanos(value: str) -> int:
 
 
 def _time(per_second: int) -> Column:
-    """Text, since neither table format has a time of day in Spark. MySQL's may be negative or exceed a day."""
+    """Return the column for a time of day in units of which a second has `per_second`.
+
+    It is text, since neither table format has a time of day in Spark. MySQL's may be negative or exceed a day.
+    """
 
     def convert(value: Any) -> str:
         seconds, nanos = divmod(abs(_integer(value)) * (_NANOS // per_second), _NANOS)

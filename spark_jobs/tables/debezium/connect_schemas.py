@@ -28,7 +28,10 @@ _JSON_TYPES = {"integer": "int64", "number": "double", "float32": "float", "floa
 
 @dataclass(frozen=True)
 class ConnectSchema:
-    """`type` has the names of JsonConverter, such as ``int32`` and ``struct``; `name` is the logical type."""
+    """A Kafka Connect schema.
+
+    `type` has the names of JsonConverter, such as ``int32`` and ``struct``; `name` is the logical type.
+    """
 
     type: str
     name: str | None = None
@@ -38,7 +41,7 @@ class ConnectSchema:
 
 
 def from_json_converter(schema: Mapping[str, Any]) -> ConnectSchema:
-    """From the ``schema`` that JsonConverter writes beside a payload."""
+    """Convert the ``schema`` that JsonConverter writes beside a payload."""
     if schema["type"] == "struct":
         children = {each["field"]: each for each in schema["fields"]}
     else:
@@ -48,7 +51,7 @@ def from_json_converter(schema: Mapping[str, Any]) -> ConnectSchema:
 
 
 def from_avro(avro: AvroType) -> ConnectSchema:
-    """From a schema that an Avro converter has registered."""
+    """Convert a schema that an Avro converter has registered."""
     if avro.kind == "union":
         return from_avro(avro.members[0]) if len(avro.members) == 1 else ConnectSchema("union")
     notes = avro.attributes
@@ -67,7 +70,7 @@ def from_avro(avro: AvroType) -> ConnectSchema:
 
 
 def from_json_schema(schema: Mapping[str, Any], root: Mapping[str, Any]) -> ConnectSchema:
-    """From a part of the schema `root` that a JSON Schema converter has registered."""
+    """Convert a part of the schema `root` that a JSON Schema converter has registered."""
     if "$ref" in schema:
         target = root
         for step in schema["$ref"].removeprefix("#/").split("/"):

@@ -113,7 +113,10 @@ class Debezium(Keyed):
     def resolve(
         self, table: Table, files: Files, rows: Any, rejected: Any, state: State
     ) -> tuple[Any, Matching, State]:
-        """A truncate or a delete goes to one partition, so events from before it may come in later batches."""
+        """Return the rows to merge, how they match the table's, and the state for the commit.
+
+        A truncate or a delete goes to one partition, so events from before it may come in later batches.
+        """
         is_truncate = f.col(_OP) == TRUNCATE
         is_delete = (f.col(_OP) == DELETE) & f.isnotnull(_TIME)
         last = f.max(f.when(is_truncate, f.struct(f.unix_millis(_TIME), _POSITION)))
@@ -208,7 +211,7 @@ class RowMapper:
         self.arrow_type = self._columns.arrow_type() if is_used else pa.struct([("none", pa.bool_())])
 
     def row(self, types: str, values: Mapping[str, Any]) -> dict[str, Any]:
-        """Raises RecordError."""
+        """Put an event's values into the table's columns. Raises RecordError."""
         if types in self._conflicts:
             raise RecordError(self._conflicts[types])
         if types not in self._stores:
@@ -268,7 +271,10 @@ def _lacks() -> Any:
 
 
 def _is_incomplete_create() -> Any:
-    """Only the event for the new key of a row is one."""
+    """Return the condition for a create event that lacks values.
+
+    Only the event for the new key of a row is one.
+    """
     return (f.col(_OP) == CREATE) & _lacks()
 
 
@@ -288,7 +294,7 @@ def _as_versions(rejected: Any, schema: Any) -> Any:
 
 
 def _not_deleted(rows: Any, earlier: Any) -> Any:
-    """Without the events that precede a delete that an earlier batch has read from another partition."""
+    """Drop the events that precede a delete which an earlier batch has read from another partition."""
     deletes = earlier.where(f.col(_OP) == DELETE).select(c.TOPIC, ID, c.PARTITION, CHANGE)
     is_late = (
         f"e.{c.TOPIC} = d.{c.TOPIC} AND e.{ID} = d.{ID} AND e.{c.PARTITION} != d.{c.PARTITION} AND "
@@ -298,7 +304,7 @@ def _not_deleted(rows: Any, earlier: Any) -> Any:
 
 
 def _dated(rows: Any) -> Any:
-    """A tombstone takes the time and position of the event before it. Without one, it affects only its partition."""
+    """Give each tombstone the time and position of the event before it. Without one, it affects only its partition."""
     before = Window.partitionBy(c.TOPIC, ID, c.PARTITION).orderBy(c.OFFSET)
     last = f.last(f.when(f.isnotnull(_TIME), f.col(CHANGE)), ignorenulls=True).over(before)
     dated = f.coalesce(last.withField("op", f.col(_OP)), CHANGE)
@@ -369,7 +375,10 @@ def _warn_of_unavailable(count: int) -> None:
 
 
 def _needed(stored: Any, versions: Any) -> Any:
-    """A rejected event matters until its row is complete again; the rest for `REMEMBER_MS` of source time."""
+    """Select the remembered versions that are still needed.
+
+    A rejected event matters until its row is complete again; the rest for `REMEMBER_MS` of source time.
+    """
     is_delete, millis = f.col(_OP) == DELETE, f.unix_millis(_TIME)
     (newest,) = versions.agg(f.max(f.when(is_delete, millis))).first()
     # An old row that awaits its new key remains as long as the key's delete.

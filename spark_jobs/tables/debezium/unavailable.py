@@ -74,7 +74,10 @@ def fill(versions: pa.Table, fields: Mapping[str, str]) -> pa.Table:
 
 
 def _without_nulls(found: _Origins, versions: pa.Table, fields: Mapping[str, str]) -> _Origins:
-    """A placeholder never stands for null. A version that has null may be from before its column was renamed."""
+    """Return the origins with None for each version that has null in that field.
+
+    A placeholder never stands for null. A version that has null may be from before its column was renamed.
+    """
     has_value: dict[str, set[int | None]] = {field: set() for field in found}
     for name in versions.column_names:
         if fields.get(name) in found:
@@ -109,11 +112,14 @@ def _order(versions: pa.Table) -> list[int]:
         return identities[at], partitions[at], roles[at] >= EVENT, offsets[at], roles[at], -lacking
 
     def is_read_again(at: int, first: int) -> bool:
-        """What is remembered outlives a rollback whose history has expired."""
+        """Whether a remembered version is at or after the batch's first event, and so is being read again.
+
+        What is remembered outlives a rollback whose history has expired.
+        """
         return bool(offsets[at] >= offsets[first] and _rank(changes[at]) >= _rank(changes[first]))
 
     def ranked(line: list[int]) -> list[tuple[str, int]]:
-        """A version without a time has the rank of its neighbour."""
+        """Pair each version of a line with its rank. A version without a time has the rank of its neighbour."""
         if events := [at for at in line if roles[at] >= EVENT]:
             line = [at for at in line if roles[at] >= STORED or not is_read_again(at, events[0])]
         ranks = [_rank(changes[at]) for at in line]

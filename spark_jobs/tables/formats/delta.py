@@ -75,7 +75,7 @@ class DeltaArchive:
         return f"{self._path}/{self._state}"
 
     def recover(self) -> int:
-        """Nothing: a transaction is there or not."""
+        """Do nothing and return 0, since a transaction is either complete or absent."""
         return 0
 
     def is_rolled_back(self) -> bool:

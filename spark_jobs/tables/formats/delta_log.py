@@ -21,7 +21,10 @@ class UnreadLogError(Exception):
 
 
 def latest_commits(files: Files, limit: int) -> list[dict[str, Any]]:
-    """As `delta_head` takes them, but none beyond those that it needs. Raises UnreadLogError."""
+    """Read up to `limit` commits, newest first, in the form that `delta_head` takes.
+
+    It reads none beyond those that are needed there. Raises UnreadLogError.
+    """
     commits: list[dict[str, Any]] = []
     newest, markers, has_restore = _newest(files), 0, False
     for version in range(newest, max(-1, newest - limit), -1):
@@ -36,7 +39,10 @@ def latest_commits(files: Files, limit: int) -> list[dict[str, Any]]:
 
 
 def _newest(files: Files) -> int:
-    """Without listing the log, which may be long. The result has no file if the pointer to the checkpoint is lost."""
+    """Find the newest version without listing the log, which may be long.
+
+    The result has no file if the pointer to the checkpoint is lost.
+    """
     known, step = 0, 1
     with contextlib.suppress(Py4JJavaError, ValueError, KeyError, TypeError):  # a writer may be replacing it
         known = int(json.loads(files.read(_POINTER))["version"]) if files.exists(_POINTER) else 0

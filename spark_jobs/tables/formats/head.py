@@ -47,7 +47,7 @@ def is_marker(text: str | None) -> bool:
 
 
 def _head(version: int | None, marked: Sequence[tuple[int, str]], base: int | None, is_whole: bool) -> Head:
-    """From the job's commits, newest first. ``is_whole`` says that the table has had no earlier ones."""
+    """Build a `Head` from the job's commits, newest first. ``is_whole`` says that the table has had no earlier ones."""
     found = json.loads(marked[0][1])
     before = Position.parse(json.loads(marked[1][1])[_OFFSETS]) if marked[1:] else None
     is_stray = _AFTER in found and (is_whole or before is not None) and found[_AFTER] != _digest(before)

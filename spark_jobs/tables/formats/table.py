@@ -214,7 +214,10 @@ class Table(ABC):
             raise overtaken_error()
 
     def _write_after(self, head: Head, write: Callable[[], None]) -> None:
-        """Of all writes after one `Head.base`, only the first takes effect. The others fail or do nothing."""
+        """Run `write` as the successor of `head`.
+
+        Of all writes after one `Head.base`, only the first takes effect. The others fail or do nothing.
+        """
         raise NotImplementedError
 
     def require_base(self, head: Head) -> None:
@@ -223,7 +226,7 @@ class Table(ABC):
             raise overtaken_error()
 
     def _is_at(self, version: int | None) -> bool:
-        """True only if that is its current version. Unlike `head`, this does not read the history."""
+        """Whether this is known to be the current version. Unlike `head`, this does not read the history."""
         return False
 
     def add_columns(self, added: list[tuple[tuple[str, ...], Any]]) -> None:
@@ -273,7 +276,10 @@ def require_sound(head: Head) -> Head:
 
 
 def _is_encoded(key: str) -> bool:
-    """Spark redacts a property whose value contains a word such as "token" or "url", so ours are hexadecimal."""
+    """Whether a property's value is stored in hexadecimal.
+
+    Ours are, because Spark redacts a value that contains a word such as "token" or "url".
+    """
     return key.startswith(_OWN) and key not in _PLAIN
 
 
@@ -352,7 +358,10 @@ class DeltaTable(Table):
         self.append(rows, "table", (head.version or 0) if head.base is None else head.base)
 
     def _write_after(self, head: Head, write: Callable[[], None]) -> None:
-        """Delta Lake skips a transaction unless its number exceeds all earlier ones, and fails a concurrent one."""
+        """Run `write` as a transaction that has `head.base` as its number.
+
+        Delta Lake skips a transaction unless its number exceeds all earlier ones, and fails a concurrent one.
+        """
         self.require_base(head)
         prefix = "spark.databricks.delta.write"
         with configured(self.spark, {f"{prefix}.txnAppId": "odradek-table", f"{prefix}.txnVersion": str(head.base)}):
@@ -363,7 +372,7 @@ class DeltaTable(Table):
         return self._files.read(f"{_NOTES}/{numbers[-1]}") if numbers else None
 
     def save_note(self, text: str) -> None:
-        """A file, because a change of properties would fail the concurrent commits of others."""
+        """Store the note in a file, because a change of properties would fail the concurrent commits of others."""
         numbers = self._note_numbers()
         step = SystemChance().randrange(1, _NOTE_STEPS)  # two runs must not write the same file
         self._files.write(f"{_NOTES}/{max(numbers, default=0) + step}", text)
@@ -468,7 +477,10 @@ class IcebergTable(Table):
         return list(self.spark.table(f"{self.name}.snapshots").select("snapshot_id", "parent_id", *summary).collect())
 
     def _write_after(self, head: Head, write: Callable[[], None]) -> None:
-        """The snapshot is staged, and then published. Iceberg publishes only one of those that have the same id."""
+        """Run `write` as a staged snapshot, and then publish it.
+
+        Iceberg publishes only one of those that have the same id.
+        """
         if self.properties().get(STAGING) != "true":
             self.set_properties({STAGING: "true"})
         with configured(self.spark, {"spark.wap.id": f"{_STAGE_PREFIX}{head.base}"}):
@@ -510,9 +522,10 @@ class IcebergTable(Table):
         return frozenset(_ICEBERG_COLUMNS + _SPARK_MERGE_COLUMNS * (properties[MODE_PROPERTY] == "upsert"))
 
     def recover(self) -> None:
-        """A Hadoop table updates its version hint after the commit. Readers other than Spark trust the hint.
+        """Repair an outdated version hint, and rename columns that have the names of Iceberg's own.
 
-        Earlier releases also gave columns the names of Iceberg's own, after which Spark could not read the table.
+        A Hadoop table updates its hint after the commit, and readers other than Spark trust it. Earlier releases gave
+        columns such names, after which Spark could not read the table.
         """
         for name in sorted(set(self.read().columns).intersection(_ICEBERG_COLUMNS)):
             execute(self.spark, f"ALTER TABLE {self.name} RENAME COLUMN {name} TO {name}_")
@@ -547,7 +560,10 @@ class IcebergTable(Table):
 
 
 def _head_among(current: int, snapshots: Sequence[Any]) -> Head:
-    """A staged snapshot that another's commit has overtaken is published as a copy, which lacks the marker."""
+    """Find the head among an Iceberg table's snapshots.
+
+    A staged snapshot that another's commit has overtaken is published as a copy, which lacks the marker.
+    """
     texts = {str(each["snapshot_id"]): each["text"] for each in snapshots}
 
     def text(snapshot: Any) -> Any:

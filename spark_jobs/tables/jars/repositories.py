@@ -41,7 +41,7 @@ class Repository:
 
     @classmethod
     def parse(cls, text: str, origin: str) -> Repository:
-        """From a URL that may contain a login. `origin` names its source. Raises click.ClickException."""
+        """Parse a URL that may contain a login. `origin` names its source. Raises click.ClickException."""
         url, authorization = _split_login(text.strip())
         if not re.fullmatch(r"(?i)https?://(\[[^]/]+\]|[^\s/:]+)(:\d+)?(/\S*)?|file:/.*", url):
             raise click.ClickException(f"{origin}: expected a URL such as https://USER:PASSWORD@HOST/PATH")
@@ -93,7 +93,10 @@ def reason(error: BaseException) -> str:
 
 
 def repositories(spark_setting: str) -> list[Repository]:
-    """In the order in which they are tried: Spark's, then Central or what replaces it. Raises click.ClickException."""
+    """Return the repositories in the order in which they are tried: Spark's, then Central or what replaces it.
+
+    Raises click.ClickException.
+    """
     found = [Repository.parse(each, SPARK_REPOSITORIES) for each in _urls(spark_setting)]
     if variable := os.environ.get(REPOSITORY_VARIABLE):
         return [*found, Repository.parse(variable, REPOSITORY_VARIABLE)]
@@ -106,12 +109,18 @@ def without_logins(spark_setting: str) -> str:
 
 
 def _urls(spark_setting: str) -> list[str]:
-    """A comma separates URLs only before a scheme, since a password may contain one."""
+    """Split Spark's setting into URLs.
+
+    A comma separates URLs only before a scheme, since a password may contain one.
+    """
     return [each for each in re.split(r"\s*,[\s,]*(?=[A-Za-z][A-Za-z0-9]*:/)", spark_setting.strip(", ")) if each]
 
 
 def _split_login(url: str) -> tuple[str, str | None]:
-    """The login ends at the last ``@``. `urlsplit` would take a password with ``/`` or ``#`` for the host and path."""
+    """Return a URL without its login, and the Authorization header for that login, if any.
+
+    The login ends at the last ``@``. `urlsplit` would take a password with ``/`` or ``#`` for the host and path.
+    """
     found = re.fullmatch(r"(?is)(?!file:)(\w+://)?(.*)@(.*)", url)
     if found is None:
         return url, None
@@ -152,7 +161,10 @@ def _read(file: Path) -> ElementTree.Element:
 
 
 def _covers_central(mirror_of: str) -> bool:
-    """The first pattern that names Central decides; otherwise a wildcard does."""
+    """Whether a mirror's ``mirrorOf`` covers Maven Central.
+
+    The first pattern that names Central decides; otherwise a wildcard does.
+    """
     patterns = [each.strip() for each in mirror_of.split(",")]
     named = [each for each in patterns if each.removeprefix("!") == _CENTRAL_ID]
     return named[0] == _CENTRAL_ID if named else not {"*", "external:*"}.isdisjoint(patterns)

@@ -47,7 +47,7 @@ class Installation(NamedTuple):
 
     @classmethod
     def find(cls) -> Installation:
-        """The one in SPARK_HOME, else PySpark's own. Raises click.ClickException."""
+        """Find the Spark in SPARK_HOME, or else PySpark's own. Raises click.ClickException."""
         return cls(tuple(each.name for each in spark_home().glob("jars/*.jar")), spark_defaults())
 
     def version_of(self, artifact: str) -> str:
@@ -121,7 +121,10 @@ def with_jars(launch: Launch, path: str, kind: str | None = None) -> Launch:
 
 
 def _without_logins(launch: Launch, defaults: Mapping[str, str]) -> Launch:
-    """PySpark puts settings into the JVM's command line. Only Spark's own downloads need a login there."""
+    """Return the launch without the logins in its repositories, unless Spark itself downloads packages.
+
+    PySpark puts settings into the JVM's command line.
+    """
     if _PACKAGES in {**defaults, **pairs(launch.confs, "--conf")}:
         return launch
     start = f"{SPARK_REPOSITORIES}="

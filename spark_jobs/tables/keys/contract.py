@@ -91,7 +91,7 @@ class KeyContract:
         return json.dumps({"shapes": self.shapes, "numbers": self.are_numbers, "renames": self.renames})
 
     def renamed(self, pairs: Mapping[str, str]) -> KeyContract:
-        """With fields that were renamed, given from the old name to the new. Raises click.ClickException."""
+        """Return the contract with fields renamed, given from the old name to the new. Raises click.ClickException."""
         renames = dict(self.renames)
         known = [{name for name, _ in each.fields} for shapes in self.shapes.values() for each in shapes]
         for old, new in pairs.items():
@@ -104,7 +104,7 @@ class KeyContract:
         return replace(self, renames=renames)
 
     def with_formats(self, seen: Sequence[Seen], is_registered: Callable[[str], bool]) -> KeyContract:
-        """With the decision on each topic's 8-byte keys. Raises click.ClickException.
+        """Return the contract with the decision on each topic's 8-byte keys. Raises click.ClickException.
 
         They are decoded if the topic has a longer or shorter key that decodes, or a schema registered for its keys.
         """
@@ -121,7 +121,10 @@ class KeyContract:
         return replace(self, are_numbers=decided)
 
     def with_shapes(self, seen: Sequence[Seen], *, accepts_any: bool) -> KeyContract:
-        """With the shapes of these records. Raises click.ClickException."""
+        """Return the contract with the key shapes of these records.
+
+        Raises click.ClickException for a shape that would change identities, unless it `accepts_any`.
+        """
         shapes = dict(self.shapes)
         for each in seen:
             known = shapes.get(each.topic, ())

@@ -77,11 +77,12 @@ class Lookups:
 
 
 class KeyReader:
-    """`defaults` has, for each field of an Avro key, the default that it had when the table first saw it.
+    """Gives each record its identity and its decoded key, by a `KeyRule`.
 
-    A field with that value is left out of the identity, so a key equals its form from before the field was added.
-    Fields that `defaults` lacks are collected in `unseen`; the identities are valid only if there are none.
-    `renames` and `has_numbers` are those of the `KeyContract`.
+    `defaults` has, for each field of an Avro key, the default that it had when the table first saw it. A field with
+    that value is left out of the identity, so a key equals its form from before the field was added. Fields that
+    `defaults` lacks are collected in `unseen`; the identities are valid only if there are none. `renames` and
+    `has_numbers` are those of the `KeyContract`.
     """
 
     def __init__(self, rule: KeyRule, defaults: Mapping[str, Any], renames: Mapping[str, str] | None = None) -> None:
@@ -95,7 +96,10 @@ class KeyReader:
         self.unseen: dict[str, Any] = {}
 
     def read(self, key: bytes | None, value: bytes | None, headers: Headers = (), *, has_numbers: bool = False) -> Key:
-        """Raises RecordError, and RegistryError or MissingPackageError if the record is not at fault."""
+        """Return a record's identity and decoded key.
+
+        Raises RecordError, and RegistryError or MissingPackageError if the record is not at fault.
+        """
         try:
             is_auto = self._rule.key_format == AUTO
             is_doubtful = is_auto and len(key or b"") == _LONG_BYTES and schema_header(headers, "key") is None
@@ -131,7 +135,10 @@ class KeyReader:
             raise RecordError(f"the key cannot be decoded: {error}") from None
 
     def _guessed(self, key: bytes) -> _Decoded | None:
-        """A 64-bit number begins like a schema id, and a decoder may ignore the bytes that tell two numbers apart."""
+        """Decode a key that seems to name a schema. An 8-byte key counts only if it encodes back to the same bytes.
+
+        A 64-bit number begins like a schema id, and a decoder may ignore the bytes that tell two numbers apart.
+        """
         found = self._registered(key) if head(key) else None
         if found is None or len(key) != _LONG_BYTES:
             return found
@@ -141,7 +148,10 @@ class KeyReader:
         return found if encoder.encode(found.value) == key else None
 
     def _names_unknown_schema(self, key: bytes) -> bool:
-        """Registries count from 1, and binary keys often begin with zeros."""
+        """Whether a key begins with a schema id that the registry lacks.
+
+        The id 0 does not count: registries count from 1, and binary keys often begin with zeros.
+        """
         if self._lookups is not None and head(key) and (number := split(key)[0]):
             try:
                 self._lookups.by_id(number)
@@ -158,7 +168,10 @@ class KeyReader:
         return _Decoded(value, schema, payload)
 
     def _of_columns(self, key: _Decoded | None, value: bytes | None, headers: Headers) -> str:
-        """Each id column comes from the key if that has it, so that a tombstone finds its row."""
+        """Return the identity that the id columns give.
+
+        Each id column comes from the key if that has it, so that a tombstone finds its row.
+        """
         names = self._rule.id_columns
         fields = {} if key is None else renamed(key.fields(), self._renames)
         if not fields.keys() >= set(names) and value is not None:
@@ -170,7 +183,10 @@ class KeyReader:
         return identity_text({name: fields[name] for name in names})
 
     def _shape_of_columns(self, key: _Decoded | None) -> KeyShape | None:
-        """Only from the key, since the value may yet be rejected. In Protobuf, "7" and 7 have one identity."""
+        """Return the shape of the id columns, or None unless the key has them all and is not Protobuf.
+
+        The value does not count, since it may yet be rejected. In Protobuf, "7" and 7 have one identity.
+        """
         if key is None or (key.schema is not None and key.schema.kind == PROTOBUF):
             return None
         fields, names = renamed(key.fields(), self._renames), self._rule.id_columns
@@ -233,7 +249,7 @@ class _Decoded(NamedTuple):
     payload: bytes = b""
 
     def fields(self) -> dict[str, Any]:
-        """Those that are not null."""
+        """Return the top-level fields that are not null."""
         value = _integers(self.value) if self.schema and self.schema.kind == PROTOBUF else self.value
         return {name: each for name, each in value.items() if each is not None} if isinstance(value, dict) else {}
 
@@ -258,7 +274,10 @@ def _kind(value: Any) -> str | None:
 
 
 def _avro_kind(avro: AvroType, value: Any) -> str | None:
-    """Bytes, times and decimals are decoded to text, which depends on their type."""
+    """Return the kind of an Avro value for a key's shape.
+
+    Bytes, times and decimals are decoded to text, which depends on their type.
+    """
     avro = _optional(avro)
     if value is None or not (avro.logical or avro.kind in ("bytes", "fixed")) or avro.kind == "string":
         return _kind(value)
@@ -334,7 +353,10 @@ def _zero_text(field: Any) -> str | None:
 
 
 def _integers(value: Any) -> Any:
-    """Protobuf's JSON has 64-bit integers as text, and 32-bit ones as numbers."""
+    """Return a value with every string of an integer as a number.
+
+    Protobuf's JSON has 64-bit integers as text, and 32-bit ones as numbers.
+    """
     if isinstance(value, dict):
         return {name: _integers(each) for name, each in value.items()}
     if isinstance(value, list):

@@ -57,7 +57,10 @@ def _outline(rows: Any, identity: str, rule: str) -> Any:
 
 
 def _needed(batch: Any, now_ms: int, deletes: Any) -> Any:
-    """Those that are recent for the clock, or for the batch's oldest record, which shows how far a backlog is read."""
+    """Select the deletes that are recent for the clock or for the batch's oldest record.
+
+    That record shows how far a backlog has been read.
+    """
     (oldest_ms,) = batch.agg(f.min("millis")).first()
     last = deletes.groupBy(*_KEY, "partition").agg(*(f.max(name).alias(name) for name in ("millis", "read_millis")))
     return last.where(f.greatest("millis", "read_millis") >= min(oldest_ms, now_ms) - REMEMBER_MS)

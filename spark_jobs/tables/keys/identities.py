@@ -134,7 +134,10 @@ class Keyed:
     def _identified(
         self, records: Any, keep: Keep, known: IdentityFacts, is_registered: Callable[[str], bool] | None = None
     ) -> tuple[Any, IdentityFacts]:
-        """With `is_registered`, the records are those of rows, and have whatever shapes the table has accepted."""
+        """Return the records with their identities, and the facts with what these records add.
+
+        With `is_registered`, the records are those of rows, and have whatever shapes the table has accepted.
+        """
         added = [*self.fields, *self._passing, pa.field(ERROR, pa.string()), pa.field(NEWS, pa.string())]
         while True:
             found = keep(extended(records, added, functools.partial(self._reading, known)))

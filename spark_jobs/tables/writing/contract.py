@@ -36,7 +36,7 @@ class Contract:
 
     @classmethod
     def of(cls, values: Values, keyed: Keyed | None = None) -> Contract:
-        """That of a run."""
+        """Return the contract that a run's options imply."""
         if isinstance(values, RegistryValues):
             found = cls(_REGISTRY, values.message)
         elif isinstance(values, JsonValues):

@@ -30,7 +30,10 @@ RECORD = ("topic", "partition", "offset", "timestamp", "key", "value", "headers"
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """``schema`` is the table's with the new fields of the ``accepted`` records, which ``rows`` has."""
+    """A decoded micro-batch: its rows and its rejected records.
+
+    ``schema`` is the table's with the new fields of the ``accepted`` records, which ``rows`` has.
+    """
 
     schema: Any
     rows: Any
@@ -112,7 +115,10 @@ def _decoded(
     layout: Layout,
     schema: Any,
 ) -> Batch:
-    """With the siblings that the schemas may need. `own` has the columns that identify rows, unless the key does."""
+    """Decode records into a `Batch`, with the sibling columns that the schemas may need.
+
+    `own` has the columns that identify rows, unless the key does.
+    """
     decode = functools.partial(_groups, values=values, upsert=keyed is not None and not own, layout=layout)
     decoded = keyed.groups(records, table, keep, layout, decode) if keyed and own else decode(records)
     groups = [each._replace(records=keep(_checked(table, each))) for each in decoded]

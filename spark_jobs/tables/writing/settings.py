@@ -22,7 +22,10 @@ _REDACTED = "*********(redacted)"
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """An option that is not given leaves an existing table as it is."""
+    """A table's partitioning, properties and retention.
+
+    An option that is not given leaves an existing table as it is.
+    """
 
     partitioning: tuple[Part, ...] = ()
     properties: Mapping[str, str] = field(default_factory=dict)

@@ -40,7 +40,7 @@ def within(earlier: Iterable[Earlier[T]], parts: Callable[..., Iterable[U]], *ar
 
 
 def parsed(versions: Iterable[Earlier[Schema]], parse: Callable[[Schema], T]) -> list[Earlier[T]]:
-    """Raises ValueError for a version that cannot be parsed, unless it is deleted."""
+    """Parse each version's schema. A version that cannot be parsed raises ValueError, unless it is deleted."""
     found = []
     for each in versions:
         try:

@@ -80,7 +80,10 @@ def protobuf_text(kind: pa.DataType, previous: Schema | None) -> str:
 
 
 def next_protobuf(kind: pa.DataType, versions: Sequence[Earlier[Schema]], may_widen: bool) -> Schema:
-    """A version with the same fields is used again, even if it reserves other numbers or conflicts with another."""
+    """Return a registered version that has the column's fields, or else a new schema that may follow the versions.
+
+    A version is used again even if it reserves other numbers or conflicts with another.
+    """
     earlier, schemas = parsed(versions, _first_message), {each.version: each.part for each in versions}
 
     def registered(message: _Message) -> Schema | None:
@@ -124,7 +127,10 @@ def _numbered(kind: pa.DataType, name: str, earlier: Descriptors) -> _Message:
 
 
 def _earlier_numbers(earlier: Descriptors, name: str) -> list[Earlier[int]]:
-    """A deleted version has no claim to a number that another field has taken."""
+    """Return the numbers that earlier versions have given a field.
+
+    A deleted version has no claim to a number that another field has taken.
+    """
     return [
         each
         for each in binding(within(earlier, _numbers_of, name))
@@ -224,7 +230,10 @@ def _common_type(own: str, earlier: Sequence[Earlier[str]], may_widen: bool) -> 
 
 
 def _reads_struct(descriptor: Any, message: _Message) -> bool:
-    """A built-in message, such as a timestamp, reads a struct with other fields as its zero."""
+    """Whether a message of an earlier version can read a struct.
+
+    A built-in message, such as a timestamp, reads a struct with other fields as its zero.
+    """
     if descriptor is None:
         return False
     has_all = all(each.name in descriptor.fields_by_name for each in message.fields)
@@ -316,7 +325,10 @@ def _type(field: Any) -> str:
 
 
 def _oneof(field: Any) -> str | None:
-    """protoc puts each optional field alone into a oneof whose name has a leading underscore, which does not count."""
+    """Return the name of a field's oneof, or None.
+
+    protoc puts each optional field alone into a oneof whose name has a leading underscore, which does not count.
+    """
     oneof = field.containing_oneof
     is_real = oneof is not None and (len(oneof.fields) > 1 or not oneof.name.lstrip("X").startswith("_"))
     return str(oneof.name) if is_real else None
