@@ -24,7 +24,10 @@ _PURGE_MS: Final = 1_000
 
 
 class ReusableOperation(DelayedOperation):
-    """`is_completed` is true whenever it does not wait. A wait may end early, if a check of the last one comes late."""
+    """A delayed operation that can wait many times.
+
+    `is_completed` is true whenever it does not wait. A wait may end early, if a check of the last one comes late.
+    """
 
     purgatory: ReusablePurgatory
     """That of its last wait."""
@@ -50,7 +53,7 @@ class ReusableOperation(DelayedOperation):
         raise NotImplementedError
 
     def complete(self) -> None:
-        """This is called once for each wait."""
+        """Do what follows the end of a wait. It is called once for each wait."""
         raise NotImplementedError
 
     def wait(self, purgatory: ReusablePurgatory, timeout_ms: int) -> None:
@@ -85,7 +88,10 @@ class ReusableOperation(DelayedOperation):
                 self.on_expiration()
 
     def _set_timer(self) -> None:
-        """The timer's thread and that of a new wait may both be here. The earlier deadline wins."""
+        """Put the operation into the timer for its current deadline.
+
+        The timer's thread and that of a new wait may both be here. The earlier deadline wins.
+        """
         while True:
             until_ms = self._timer_ms = self._until_ms
             self.delay_ms = until_ms - self.purgatory.now_ms()
@@ -95,7 +101,10 @@ class ReusableOperation(DelayedOperation):
 
 
 class ReusablePurgatory(Purgatory[DelayedOperation]):
-    """A check of a key also takes the reusable operations that are due for it, which are then due no more."""
+    """A purgatory that also serves reusable operations.
+
+    A check of a key also takes the reusable operations that are due for it, which are then due no more.
+    """
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         self.waiting: dict[ReusableOperation, bool] = {}
@@ -119,7 +128,7 @@ class ReusablePurgatory(Purgatory[DelayedOperation]):
         return completed + super().check_and_complete(key) if key in self._lists.lists else completed
 
     def check(self, operations: Iterable[ReusableOperation]) -> int:
-        """Returns how many of them this has completed."""
+        """Try to complete each of the operations. Returns how many this has completed."""
         completed = 0
         for operation in operations:
             try:
@@ -129,7 +138,7 @@ class ReusablePurgatory(Purgatory[DelayedOperation]):
         return completed
 
     def step(self, timeout_ms: float | None = 0) -> bool:
-        """It also forgets the waits that have ended while they were due."""
+        """Run one round of the reaper, and also forget the waits that have ended while they were due."""
         advanced = super().step(timeout_ms)
         if self.due and self.now_ms() >= self._purged_ms + _PURGE_MS:
             self._purged_ms = self.now_ms()

@@ -124,7 +124,7 @@ class DefaultRetention:
         self._logged: dict[tuple[str, bytes | None], object] = {}  # lock-free: `setdefault` is atomic
 
     def spares(self, tp: TopicPartition, topic_id: bytes | None) -> bool:
-        """See `LogEnvironment.spares_expired`."""
+        """Whether to keep a partition's expired records, because only the default retention time would delete them."""
         if self._is_chosen(tp.topic):
             return False
         if self._logged.setdefault((tp.topic, topic_id), first := object()) is first:

@@ -203,7 +203,7 @@ def check_no_provider(name: str, text: str) -> None:
 
 
 def check_dynamic(name: str, text: str) -> None:
-    """Both checks, for a dynamic config."""
+    """Apply `check_no_provider` and `check_honoured` to a dynamic config."""
     check_no_provider(name, text)
     check_honoured(name, text)
 

@@ -109,7 +109,7 @@ class Histogram:
                 sample[int(draw() * _RESERVOIR)] = value
 
     def percentiles(self, fractions: Sequence[float]) -> list[float]:
-        """Each between 0 and 1; 0 for all while nothing has been recorded."""
+        """The sample's values at these fractions, each between 0 and 1. All are 0 while nothing has been recorded."""
         with self._lock:
             sample = sorted(self._sample)
         return [_at(sample, fraction) for fraction in fractions]

@@ -98,7 +98,7 @@ def _is_host(name: str) -> bool:
 
 
 def _text(key: str, kind: str, value: float) -> str:
-    """As Kafka stores it: whole numbers without a fraction. Raises `ApiError`."""
+    """A quota's value as Kafka stores it: whole numbers without a fraction. Raises `ApiError`."""
     if kind == "Double":
         return double_text(value)
     if not math.isfinite(value) or abs((whole := int(value + _EPSILON)) - value) > _EPSILON:

@@ -54,9 +54,9 @@ class Watchdog:
             logger.info("no monitored thread is stuck any more")
 
     def is_stop_overdue(self, has_hung_disk: bool = False) -> bool:
-        """Called after each check once a stop was requested: whether the stop has used up its grace period.
+        """Whether a requested stop has used up its grace period. Call it after each check once a stop was requested.
 
-        That begins when a thread is found stuck or a disk hung, and continues even if the stop has since gone on.
+        The period begins when a thread is found stuck or a disk hung, and continues even if the stop has since gone on.
         """
         if self.stuck or has_hung_disk or self._stopping_ms:
             self._stopping_ms += WATCH_MS

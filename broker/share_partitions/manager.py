@@ -86,7 +86,7 @@ class SharePartitions:
     def acknowledge(
         self, session: ShareSession, key: ShareKey, acknowledgements: Sequence[Acknowledgement], on_done: Done
     ) -> None:
-        """Call back once the acknowledgements are stored, or with the error."""
+        """Apply a session's acknowledgements to a partition. Calls back once they are stored, or with the error."""
         partition = self._loaded.get(key)
         if partition is not None:
             partition.acknowledge(session, acknowledgements, on_done)

@@ -28,7 +28,10 @@ class BrokerAddress:
 
 @dataclass(frozen=True, slots=True)
 class PartitionMetadata:
-    """`leader` is -1 where there is none, `leader_epoch` -1 where the broker does not say."""
+    """A partition as a Metadata response describes it.
+
+    `leader` is -1 where there is none, `leader_epoch` -1 where the broker does not say.
+    """
 
     partition: int
     leader: int
@@ -43,7 +46,7 @@ class PartitionMetadata:
 
 @dataclass(frozen=True, slots=True)
 class TopicMetadata:
-    """`error` is NONE for a topic that exists; partitions are ordered."""
+    """A topic as a Metadata response describes it. `error` is NONE for a topic that exists; partitions are ordered."""
 
     name: str
     topic_id: bytes

@@ -41,7 +41,10 @@ class Timer:
 
 
 class EventLoop:
-    """Only whoever has the baton may use it, apart from `call_soon_threadsafe`. It needs a first `move_to`."""
+    """A processor's event loop, which can move to another thread.
+
+    Only whoever has the baton may use it, apart from `call_soon_threadsafe`. It needs a first `move_to`.
+    """
 
     _loop: asyncio.AbstractEventLoop
 
@@ -110,7 +113,10 @@ class EventLoop:
         self._loop.call_soon(self._run_next)
 
     def call_soon_threadsafe(self, callback: Callable[..., None], *arguments: Any) -> None:
-        """Raises RuntimeError after `close`. Lock-free: a loop that is set after the append finds the call."""
+        """Queue a callback for the loop, from any thread.
+
+        Raises RuntimeError after `close`. Lock-free: a loop that is set after the append finds the call.
+        """
         if self._is_closed:
             raise RuntimeError("the event loop is closed")
         self._soon.append((callback, arguments))

@@ -225,7 +225,7 @@ class SocketServer:
             processor.close_users_of(credential)
 
     def close_unanswered(self, picks: Callable[[Request], bool]) -> None:
-        """See `Processor.close_unanswered`. `picks` runs on the event loops."""
+        """Call `Processor.close_unanswered` on every processor. `picks` runs on the event loops."""
         for processor in self.processors():
             processor.close_unanswered(picks)
 
@@ -237,7 +237,7 @@ class SocketServer:
                 processor.relieve(hold)
 
     def release_brokers(self, *, followers: bool) -> None:
-        """See `Processor.release_brokers`."""
+        """Call `Processor.release_brokers` on every processor."""
         for processor in self.processors():
             processor.release_brokers(followers=followers)
 

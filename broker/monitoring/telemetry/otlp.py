@@ -51,7 +51,10 @@ class Point:
 
 @dataclass(slots=True)
 class Metrics:
-    """`skipped` are points of kinds that are not read, or without a value, and those above the bounds."""
+    """The points of one push.
+
+    `skipped` are points of kinds that are not read, or without a value, and those above the bounds.
+    """
 
     points: list[Point] = field(default_factory=list)
     skipped: int = 0

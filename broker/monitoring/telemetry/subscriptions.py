@@ -32,10 +32,12 @@ class MatchError(ConfigError):
 
 
 def parse_match(items: Iterable[str]) -> Match:
-    """From items such as `client_id=app-.*`; the last of an attribute counts. Raises `MatchError`.
+    """Parse a subscription's `match` from items such as `client_id=app-.*`.
+
+    The last item of an attribute counts. Raises `MatchError`.
 
     Expressions are RE2's, as those of consumer groups are: clients choose what is matched, so it must take linear time.
-    Kafka takes Java's, which have references back and looks around beside.
+    Kafka takes Java's, which also have backreferences and lookarounds.
     """
     found = {}
     for item in items:
@@ -58,7 +60,7 @@ def matches(match: Match, attributes: Mapping[str, str]) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Subscription:
-    """`metrics` are prefixes of names; an empty `match` is for every client."""
+    """A subscription to client metrics. `metrics` are prefixes of names; an empty `match` is for every client."""
 
     metrics: tuple[str, ...]
     interval_ms: int
@@ -66,7 +68,7 @@ class Subscription:
 
     @classmethod
     def of(cls, overrides: Mapping[str, str]) -> Subscription:
-        """From the overrides of a resource. Raises `ConfigError`, and `MatchError` for what `match` may not be."""
+        """Parse the overrides of a resource. Raises `ConfigError`, and `MatchError` for an invalid `match`."""
         metrics, interval_ms, match = parse_subscription(overrides)
         return cls(tuple(metrics), interval_ms, parse_match(match))
 

@@ -78,9 +78,10 @@ def acknowledge(
     on_done: Callable[[Outcomes], None],
     refused: Mapping[ShareKey, ApiError] | None = None,
 ) -> None:
-    """Call back with the outcome of each partition. If the request has ended the session, its other records go too.
+    """Apply the request's acknowledgements, and call back with the outcome of each partition.
 
-    `refused` are the partitions' `refusals`, if the caller has them.
+    If the request has ended the session, its other records are released. `refused` are the partitions' `refusals`, if
+    the caller has them.
     """
     partitions = call.broker.share_partitions()
     errors = refusals(call, batches) if refused is None else refused

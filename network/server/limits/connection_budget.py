@@ -24,7 +24,10 @@ _LOG_INTERVAL_MS = 60_000
 
 
 class ConnectionBudget:
-    """Unlimited by default. Used from any thread; concurrent acceptors may overshoot by one connection each."""
+    """Limits inbound connections to the file descriptors that the process has for them.
+
+    Unlimited by default. Used from any thread; concurrent acceptors may overshoot by one connection each.
+    """
 
     def __init__(
         self,
@@ -36,8 +39,11 @@ class ConnectionBudget:
         broker_listeners: Collection[str | None] = (),
         make_room: Callable[[int], int] = lambda connections: 0,
     ) -> None:
-        """`throttled` bounds the sockets that a listener holds for exceeding a connection rate. `make_room` frees
-        descriptors for a number of connections and returns how many of the clients' share cannot be freed now."""
+        """Create a budget with one share for clients and one for brokers.
+
+        `throttled` bounds the sockets that a listener holds for exceeding a connection rate. `make_room` frees
+        descriptors for a number of connections and returns how many of the clients' share cannot be freed now.
+        """
         self.throttled = throttled
         self._clients = clients
         self._brokers = brokers
@@ -47,7 +53,7 @@ class ConnectionBudget:
         self._refusals = News(clock, _LOG_INTERVAL_MS)
 
     def prepare_for(self, connections: int) -> None:
-        """Called before each `accept`, and regularly in between."""
+        """Free descriptors for this many connections. Called before each `accept`, and regularly in between."""
         self._unavailable = self._make_room(connections)
 
     def has_reserve(self, listener: str) -> bool:

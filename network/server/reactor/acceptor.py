@@ -94,8 +94,11 @@ class Acceptor:
         budget: ConnectionBudget | None = None,
         on_reserve_full: Callable[[], None] = lambda: None,
     ) -> None:
-        """`on_over_limit` is called after a connection that took the broker over `max.connections`,
-        `on_reserve_full` while one waits for a place in the part of `budget` that is reserved for brokers."""
+        """Create the acceptor of a bound socket.
+
+        `on_over_limit` is called after a connection that took the broker over `max.connections`, `on_reserve_full`
+        while one waits for a place in the part of `budget` that is reserved for brokers.
+        """
         self.listener = listener
         self.processors = processors
         self._socket = server_socket
@@ -174,7 +177,10 @@ class Acceptor:
         return True
 
     def _fits_budget(self) -> bool:
-        """A connection that may be a broker's waits for provisional ones to be closed."""
+        """Whether the budget allows one more connection.
+
+        For one that may be a broker's, it waits a while for provisional connections to be closed.
+        """
         name, budget = self.listener.name, self._budget
         deadline_ms = self._clock.monotonic_ms() + 2 * CONTENDED_PROVISIONAL_MS
         while not budget.allows(name, self._quotas.total + 1):

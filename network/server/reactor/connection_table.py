@@ -44,7 +44,9 @@ _SLACK_S = 0.001
 
 
 class ConnectionTable:
-    """Used from the processor's thread only, except for `len`.
+    """The open connections of one processor, in the order of their last use.
+
+    Used from the processor's thread only, except for `len`.
 
     `on_readable`, `on_writable` and `on_closed` must be set before a connection is added.
     """
@@ -101,7 +103,7 @@ class ConnectionTable:
         self.start_reading(connection)
 
     def close_provisional(self) -> None:
-        """Make room in the brokers' reserve."""
+        """Make room in the brokers' reserve, by closing provisional connections that have had their time."""
         self._provisional.close_older_than(CONTENDED_PROVISIONAL_MS)
 
     def _admit_client(self, address: str) -> bool:
@@ -154,7 +156,7 @@ class ConnectionTable:
             self.loop.remove_writer(connection.fd)
 
     def touch(self, connection: ServerConnection, now_ns: int) -> None:
-        """The connection did something."""
+        """Mark the connection as the most recently used."""
         connection.last_active_ns = now_ns
         self._connections.move_to_end(connection)
 
@@ -194,19 +196,28 @@ class ConnectionTable:
             self.close(connection, reason, level)
 
     def close_at_end_of_input(self, connection: ServerConnection, where: str = "", level: int = logging.DEBUG) -> None:
-        """A read has returned nothing, because of the peer or of `ServerConnection.end_input`."""
+        """Close a connection whose input has ended, after the responses that it is owed.
+
+        The peer or `ServerConnection.end_input` has ended it.
+        """
         self.note_hang_up(connection)
         cause = "for an earlier request" if connection.info.is_closing else "by the peer"
         self.close_in_order(connection, f"closed {cause}{where}", level)
 
     def close_lost(self, connection: ServerConnection, error: OSError, when: str = "") -> None:
-        """A read or a write has failed. Only a reset is the peer's doing; a timeout, for example, is mere silence."""
+        """Close a connection whose read or write has failed.
+
+        Only a reset counts as the peer's hang-up; a timeout, for example, is mere silence.
+        """
         if isinstance(error, ConnectionResetError | BrokenPipeError):
             self.note_hang_up(connection)
         self.close(connection, f"lost{when}: {error}", logging.DEBUG)
 
     def note_hang_up(self, connection: ServerConnection) -> None:
-        """The peer has closed its side. That does not count once the broker has decided to close the connection."""
+        """Record that the peer has closed its side, and tell those who watch the connection.
+
+        That does not count once the broker has decided to close the connection.
+        """
         info = connection.info
         if info.hung_up_ms is None and not info.is_closing and not connection.flow.pauses & (CLOSING | DRAINING):
             info.hung_up_ms = self._now() // _MS
@@ -230,7 +241,11 @@ class ConnectionTable:
                 self.close_in_order(connection, "closed: the supported API versions have changed", logging.DEBUG)
 
     def close_users_of(self, credential: Credential) -> None:
-        """At once, so that a waiting fetch returns no further record. A user who deletes itself is still told so."""
+        """Close the connections that have logged in with a deleted credential.
+
+        They close at once, so that a waiting fetch returns no further record. A user who deletes itself is still told
+        so.
+        """
         for connection in list(self._connections):
             if connection.authenticator is None or not connection.authenticator.uses(credential):
                 continue
@@ -288,7 +303,7 @@ class _LoginDeadlines:
         limit_ms: int,
         close: Callable[[ServerConnection], None],
     ) -> None:
-        """`close` must call `done`. A negative limit is none."""
+        """Create deadlines of `limit_ms`; a negative limit is none. `close` must call `done`."""
         self._loop = loop
         self._now = now_ns
         self._limit_ms = limit_ms
@@ -300,7 +315,7 @@ class _LoginDeadlines:
         return len(self._since)
 
     def begin(self, connection: ServerConnection) -> None:
-        """Its time runs from now."""
+        """Start the connection's deadline."""
         if self._limit_ms < 0:
             return
         self._since[connection] = self._now()
@@ -309,11 +324,11 @@ class _LoginDeadlines:
             self._loop.call_later(_CHECK_S, self._check)
 
     def done(self, connection: ServerConnection) -> None:
-        """It was in time, or is closed. Idempotent."""
+        """Cancel the deadline of a connection that was in time, or is closed. Idempotent."""
         self._since.pop(connection, None)
 
     def close_oldest(self) -> None:
-        """Make room."""
+        """Close the connection whose deadline began first, to make room."""
         self._close(next(iter(self._since)))
 
     def close_older_than(self, age_ms: int) -> None:

@@ -150,7 +150,7 @@ class Processor:
         self._do_soon(self._table.close_negotiated)
 
     def close_users_of(self, credential: Credential) -> None:
-        """Close the connections that have logged in with it, or are doing so."""
+        """Close the connections that have logged in with this credential, or are doing so."""
         self._do_soon(partial(self._table.close_users_of, credential))
 
     def close_unanswered(self, picks: Callable[[Request], bool]) -> None:
@@ -205,7 +205,7 @@ class Processor:
 
     @property
     def request_bytes(self) -> int:
-        """Bytes of their bodies."""
+        """Bytes in the bodies of the requests that `requests` counts."""
         return self._request_metrics.request_bytes
 
     @property
@@ -224,7 +224,7 @@ class Processor:
 
     @property
     def reauthentications(self) -> int:
-        """Sessions of SASL that went on."""
+        """The number of SASL re-authentications."""
         return self._reader.reauthentications
 
     @property
@@ -233,7 +233,7 @@ class Processor:
 
     @property
     def turns(self) -> int:
-        """Grows whenever the loop serves produce, fetch or commit requests."""
+        """A counter that grows whenever the loop serves produce, fetch or commit requests."""
         return self._writer.baton.absences
 
     def idle_ratio(self) -> float:
@@ -246,7 +246,7 @@ class Processor:
         return object() if self._stopping else self._wake_ups
 
     def _do_soon(self, chore: Callable[[], None]) -> None:
-        """Once at the next wake-up, however often it is asked for until then."""
+        """Run a chore on the loop at its next wake-up, once however often it is asked for until then."""
         self._chores[chore] = None
         self._wake()
 

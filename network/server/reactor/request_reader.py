@@ -92,7 +92,7 @@ class RequestReader(Admission):
     # -- turns ---------------------------------------------------------------------------------------------------
 
     def on_readable(self, connection: ServerConnection) -> None:
-        """The loop says that bytes have come, or that the peer has closed."""
+        """Read a connection on which bytes have arrived, or whose peer has closed."""
         self.on_turn([connection])
 
     def on_turn(self, ready: list[ServerConnection]) -> None:
@@ -125,7 +125,7 @@ class RequestReader(Admission):
         self._end_turn()
 
     def resume(self, connection: ServerConnection) -> None:
-        """The connection may be read again: first what has been read ahead, then the socket."""
+        """Read a connection again unless it is paused: first what has been read ahead, then the socket."""
         if connection.flow.pauses or connection.flow.in_service:
             return
         if connection.ahead:
@@ -155,7 +155,7 @@ class RequestReader(Admission):
         return connection.buffers_input and self._has_more(connection)
 
     def memory_available(self) -> None:
-        """The memory pool has room again: go on with the connections that it refused."""
+        """Go on with the connections that the memory pool refused, now that it has room again."""
         pool = self._memory_pool
         for _ in range(len(self._hungry)):
             if pool is None or not pool.would_grant():
@@ -165,7 +165,7 @@ class RequestReader(Admission):
             self.resume(connection)
 
     def forget(self, connection: ServerConnection) -> None:
-        """The connection is closed: give back what was read of it."""
+        """Give back what was read of a closed connection."""
         connection.ahead, connection.rest = [], b""
         connection.body = connection.last_header = None
         self._give_back(connection)

@@ -134,7 +134,10 @@ class ResponseWriter:
         self._enqueue(self._run, (request, None))  # never within the handler that asks for it
 
     def is_gone(self, request: Request) -> bool:
-        """From any thread. While a request is in service its connection is not read, so the system is asked."""
+        """Whether the request's connection is closed, or its peer has hung up. Any thread may call this.
+
+        While a request is in service its connection is not read, so the system is asked.
+        """
         connection = request.link
         # Should it be closed right now, and its number be another's, then the next to ask will know.
         return connection.closed or has_hung_up(connection.fd)
@@ -164,7 +167,7 @@ class ResponseWriter:
             self._wake()
 
     def stop(self) -> None:
-        """From now on responses are dropped."""
+        """Drop the queued responses, and all that come later."""
         self._stopped = True
         self._discard()
 
@@ -244,7 +247,7 @@ class ResponseWriter:
             self._record([])
 
     def _record(self, requests: list[Request]) -> None:
-        """Count these, after those that have ended before them."""
+        """Record finished requests in the metrics, after those that have ended before them."""
         ended, self._ended = self._ended + requests, []
         self._metrics.record(ended, self.now_ns())
 
@@ -277,14 +280,14 @@ class ResponseWriter:
         self._go_on(connection, parts)
 
     def _drop(self, request: Request, parts: list[Any] | None) -> None:
-        """A response for a connection that is gone."""
+        """Discard a response whose connection is gone, and count its request as finished."""
         request.link.flow.release(request)
         release_parts(parts or [])
         self._record([request])
         logger.debug("dropped a response to %s, which is gone", request.connection.id)
 
     def forget(self, connection: ServerConnection) -> None:
-        """The connection is closed: its answers are not written any more."""
+        """Discard the unsent responses of a closed connection."""
         if not connection.is_lent:
             connection.outbox.clear(keep=connection.warming)
         self._abandon(connection)
@@ -350,7 +353,7 @@ class ResponseWriter:
             self._table.close(connection)
 
     def on_writable(self, connection: ServerConnection) -> None:
-        """The loop says that the socket takes bytes again."""
+        """Continue the handshake or the writing of a connection whose socket takes bytes again."""
         if not connection.transport.handshake_done:
             self._table.stop_writing(connection)
             self._table.on_readable(connection)
@@ -379,7 +382,10 @@ class ResponseWriter:
             self.resume(connection)
 
     def _throttle(self, connection: ServerConnection, delay_ms: int) -> None:
-        """If a new quota finds several requests under way, the last one's delay accounts for them all."""
+        """Pause reading from the connection for `delay_ms`, in place of any earlier delay.
+
+        If a new quota finds several requests under way, the last one's delay accounts for them all.
+        """
         if connection.closed:
             return
         if connection.throttle is not None:
@@ -419,7 +425,7 @@ class ResponseWriter:
         self._table.stop_writing(connection)
 
     def _go_on(self, connection: ServerConnection, outcome: object) -> None:
-        """A lent connection is back."""
+        """Take back a lent connection: write on, or close it if the work has failed."""
         connection.is_lent = False
         if connection.closed:
             self.forget(connection)
@@ -460,7 +466,10 @@ class ResponseWriter:
 
 
 def let_thread_borrow_loops() -> None:
-    """For the rest of its life, so only a thread that runs nothing but a processor may call this."""
+    """Allow the calling thread to send responses in the place of another processor's waiting loop.
+
+    That holds for the rest of its life, so only a thread that runs nothing but a processor may call this.
+    """
     _this_thread.is_processor = True
 
 

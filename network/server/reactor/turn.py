@@ -26,7 +26,10 @@ MAX_GROUPED_BYTES: Final = 64 << 10
 
 
 class Turn:
-    """Used from the processor's thread only. `dispatch` takes a request that its group's handler has declined."""
+    """Collects the requests of one turn of the event loop in groups by API, and runs each group's handler.
+
+    Used from the processor's thread only. `dispatch` takes a request that its group's handler has declined.
+    """
 
     def __init__(self, handlers: Mapping[int, GroupHandler], dispatch: Callable[[Request], None], baton: Baton) -> None:
         self.groups: dict[int, list[Request]] = {key: [] for key in handlers}
@@ -90,7 +93,10 @@ def _close_from(request: Request) -> None:
 
 
 def _hand_over(requests: list[Request], declined: Sequence[Request] | None) -> None:
-    """For a thread that has lost the baton. `declined` is None if the handler has failed."""
+    """Dispatch the declined requests of a group again, for a thread that has lost the baton.
+
+    `declined` is None if the handler has failed. The connections of the group's requests are then closed.
+    """
     for request in requests if declined is None else ():
         _close_from(request)
     for request in declined or ():

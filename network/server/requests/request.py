@@ -209,7 +209,7 @@ class Request:
         return message
 
     def hold(self, pool: MemoryPool | None, size: int) -> None:
-        """The body occupies `size` bytes of `pool` until `release_buffer`."""
+        """Note that the body occupies `size` bytes of `pool` until `release_buffer`."""
         self._pool, self.pooled = pool, size
 
     def release_buffer(self) -> None:
@@ -220,11 +220,11 @@ class Request:
             pool.release(pooled)
 
     def begin_pass(self, now_ns: int) -> None:
-        """A handler takes it. The first pass in a group does without this."""
+        """Start timing a pass through the handler. The first pass in a group does without this."""
         self.dequeued_ns, self.local_done_ns = now_ns - self.used_ns, 0
 
     def end_pass(self) -> None:
-        """Its handler has left it unfinished."""
+        """Keep the time used so far, after a pass that has left the request unfinished."""
         self.used_ns = self.local_ns()
 
     def local_ns(self) -> int:
@@ -291,7 +291,7 @@ class Request:
         self.responder.close_later(self, delay_ms)
 
     def read_on(self, depth: int, release: Callable[[], None]) -> None:
-        """It has taken effect, so the next request of its API may start once fewer than `depth` are unanswered.
+        """Let the next request of this API start once fewer than `depth` are unanswered, as this one has taken effect.
 
         `release` is called once, when its response has left the connection's queue or is dropped.
         """
