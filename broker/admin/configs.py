@@ -119,7 +119,10 @@ class ConfigAdmin:
         return f"brokers/{name}"
 
     def check_own_broker(self, name: str, what: str, otherwise: str) -> None:
-        """Raises INVALID_REQUEST for a name that is no number (`what` is), or `otherwise` for another broker's."""
+        """Raise INVALID_REQUEST unless `name` is this broker's id.
+
+        The message begins with `what` if the name is no number, and with `otherwise` if it is another broker's.
+        """
         try:
             broker_id = int(name)
         except ValueError:
@@ -266,7 +269,7 @@ def _invalid(topic: str, problem: object) -> str:
 
 
 def _items(text: str) -> list[str]:
-    """What stands between commas; nothing at the end is no item."""
+    """Split a list at its commas, dropping empty items at the end."""
     items = text.split(",")
     while items and not items[-1]:
         items.pop()

@@ -79,7 +79,7 @@ class DefaultReplication:
         return factor < DEFAULT_REPLICAS and not self._config.is_set(FACTOR) and topic not in INTERNAL_TOPICS
 
     def of_broker(self, entry: ConfigEntry) -> ConfigEntry:
-        """`entry` with the value that a new topic gets."""
+        """Return a broker's config entry with the default that a new topic gets."""
         if entry.source is not Source.DEFAULT or entry.name not in (FACTOR, MIN_ISR, _BROKER_FLUSH):
             return entry
         if entry.name == _BROKER_FLUSH:
@@ -92,7 +92,7 @@ class DefaultReplication:
         return _with_default(entry, default_min_isr(machines))
 
     def of_topic(self, topic: str, entry: ConfigEntry) -> ConfigEntry:
-        """`entry` with the value that is in effect."""
+        """Return a topic's config entry with the default that is in effect."""
         if entry.source is not Source.DEFAULT or entry.name not in (MIN_ISR, FLUSH):
             return entry
         if entry.name == FLUSH:

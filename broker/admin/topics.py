@@ -222,7 +222,7 @@ class TopicAdmin:
         *,
         retries: CreationRetries | None = None,
     ) -> None:
-        """Wire up the admin. With `retries`, `create` waits for the deletion of an earlier topic of the same name."""
+        """Build the admin. With `retries`, `create` waits for the deletion of an earlier topic of the same name."""
         self._retries = retries
         self._config = config
         self._zk_admin = zk_admin

@@ -47,7 +47,7 @@ class Clients:
 
     @property
     def needs_login(self) -> bool:
-        """Whether nothing is shown without one."""
+        """Whether the console shows nothing without a login."""
         listener, protocols = self._listener(), self._config.protocol_map
         return self._has_authorizer or listener is None or protocols.get(listener, "").startswith("SASL")
 
@@ -104,7 +104,7 @@ class Clients:
         raise Problem(HTTPStatus.SERVICE_UNAVAILABLE, "starting", "The broker is still starting; try again soon.")
 
     def _listener(self) -> str | None:
-        """The configured one, else the first that the console can use."""
+        """Return the name of the configured listener, or else of the first that the console can use."""
         config = self._config
         named: str | None = config["odradek.console.listener"]
         if named is not None:

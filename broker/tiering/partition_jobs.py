@@ -74,7 +74,7 @@ class Shared:
 def _has_left_store(log: PartitionLog) -> bool:
     """Whether a log's configs say that tiering is disabled and its remote data is to be deleted.
 
-    Without the confirmation, the configs may be those of a ZooKeeper from before the topic was tiered.
+    Until the store confirms that, the configs may be those of a ZooKeeper from before the topic was tiered.
     """
     return log.config.remote_log_delete_on_disable and not log.config.remote_storage_enable
 

@@ -185,7 +185,7 @@ class BrokerChanges:
             core.send_update_metadata()
 
     def log_dirs_failed(self) -> None:
-        """Brokers reported a failed log directory: ask them, by LeaderAndIsr, which replicas are gone."""
+        """Ask the brokers that have reported a failed log directory, by LeaderAndIsr, which replicas are gone."""
         core, context = self._core, self._core.context
         names = core.zk.log_dir_event_names()
         try:
@@ -228,7 +228,7 @@ class BrokerChanges:
             self._core.context.ballots.forget_reports(broker)
 
     def _started(self, brokers: Sequence[int]) -> None:
-        """Brokers arrived: tell everyone of them, and them of everything; then their replicas come online."""
+        """Announce new brokers to all, send them the metadata, and bring their replicas online."""
         core, context = self._core, self._core.context
         logger.info("New broker startup callback for %s", list(brokers))
         for broker in brokers:

@@ -84,7 +84,7 @@ def _write(
 def without_returned(
     state: PartitionState, replicas: tuple[int, ...], zxid: int, epochs: Mapping[int, int]
 ) -> PartitionState | None:
-    """The leadership of those in the ISR who have been there since it was written; None if that changes nothing.
+    """Return the state without the ISR members that have registered again since `zxid`; None if nothing changes.
 
     Where all of several have been away, all are as good and stay. They get a new leader epoch all the same: without a
     write, the next controller could not tell who of them has been away once more. `epochs` are of live brokers.

@@ -31,7 +31,7 @@ def elect_offline(
     unclean_allowed: bool,
     record_recovery: bool,
 ) -> Election:
-    """For a partition without a live leader: the first assigned replica that is online and in the ISR.
+    """Elect the first assigned replica that is online and in the ISR, for a partition without a live leader.
 
     If there is none and `unclean_allowed`, the first online replica; the ISR is then that one alone. `record_recovery`
     (IBP 3.2) marks such a leader as recovering.
@@ -79,7 +79,7 @@ def elect_empty(
 
 
 def elect_for_reassignment(assignment: ReplicaAssignment, state: PartitionState, online: Collection[int]) -> Election:
-    """The first replica of the target that is online and in the ISR."""
+    """Elect the first replica of the target that is online and in the ISR."""
     target = assignment.target
     for leader in target:
         if leader in online and leader in state.isr:
@@ -88,7 +88,7 @@ def elect_for_reassignment(assignment: ReplicaAssignment, state: PartitionState,
 
 
 def elect_preferred(assignment: ReplicaAssignment, state: PartitionState, online: Collection[int]) -> Election:
-    """The first assigned replica, and only if it is online and in the ISR."""
+    """Elect the first assigned replica, but only if it is online and in the ISR."""
     preferred = assignment.replicas[0] if assignment.replicas else None
     if preferred is not None and preferred in online and preferred in state.isr:
         return Election(_elected(state, preferred, state.isr), assignment.replicas)

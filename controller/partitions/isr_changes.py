@@ -48,7 +48,7 @@ class IsrChanges:
         self._reassignment = reassignment
 
     def notified(self) -> None:
-        """`/isr_change_notification` has new entries: refresh, tell everyone, maybe complete reassignments."""
+        """Handle new entries in `/isr_change_notification`: read and announce the states, and complete ready moves."""
         core, context = self._core, self._core.context
         names = core.zk.isr_change_names()
         try:
@@ -150,7 +150,10 @@ class IsrChanges:
                 yield _Wish(topic.topic_name, topic.topic_id, item.partition_index, partition, state, epochs)
 
     def _check(self, wish: _Wish, version: int) -> PartitionState | ErrorCode | None:
-        """None if the wish may be written; else the error, or the current state if it is so already."""
+        """Check a requested ISR change, and return None if it may be written.
+
+        Otherwise it returns the error, or the current state if the change was applied already.
+        """
         if wish.partition is None:
             return ErrorCode.UNKNOWN_TOPIC_ID
         current = self._core.context.leadership.get(wish.partition)

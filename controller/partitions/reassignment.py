@@ -73,7 +73,10 @@ class Reassignment:
     def from_api(
         self, targets: Targets, *, allow_replication_factor_change: bool = True
     ) -> dict[TopicPartition, PartitionError]:
-        """AlterPartitionReassignments: the outcome of each partition. The newest request wins, also over the znode."""
+        """Start or cancel the moves of an AlterPartitionReassignments request, and return each partition's outcome.
+
+        The newest request wins, also over the znode.
+        """
         end_youth(self._core, (each.topic for each in targets))
         results: dict[TopicPartition, PartitionError] = {}
         accepted: dict[TopicPartition, ReplicaAssignment] = {}

@@ -122,7 +122,7 @@ class ReplicaStateMachine:
             yield replica
 
     def _tell(self, replica: PartitionReplica, *, is_new: bool) -> None:
-        """LeaderAndIsr to the replica, if there is leadership to tell of."""
+        """Add a LeaderAndIsr for the replica to the batch, if its partition has a state."""
         partition = replica.partition
         state = self._context.leadership.get(partition)
         if state is not None:

@@ -77,10 +77,10 @@ class AdminZkClient:
         first_partition: int = 0,
         absent: Sequence[Sequence[int]] = (),
     ) -> dict[int, list[int]]:
-        """`assign_replicas` with the machines and the full brokers that ZooKeeper lists.
+        """Assign replicas as `assign_replicas` does, given the machines and the full brokers that ZooKeeper lists.
 
-        `brokers` are the live brokers with their racks. `absent` has the brokers of each machine that is down, and
-        gets the last replicas if the live machines are too few.
+        `brokers` are the live brokers with their racks. `absent` has the brokers of each machine that is down, and gets
+        the last replicas if the live machines are too few.
         """
         machines = self.machine_by_broker()
         lacking = replication_factor - len({machines.get(each, each) for each in brokers})

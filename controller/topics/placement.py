@@ -101,10 +101,11 @@ def _assign_to_machines(
     chance: Chance,
     start_index: int | None,
 ) -> dict[int, list[int]]:
-    """Leaders go round the brokers, alternating between racks and machines. `members` has the brokers by machine.
+    """Assign replicas to brokers that share machines. `members` has the brokers by machine.
 
-    A follower goes to the machine with the fewest replicas of its partition, then to the rack with the fewest, then to
-    the machine with the fewest replicas per broker. The brokers of a machine take turns.
+    Leaders go round the brokers, alternating between racks and machines. A follower goes to the machine with the fewest
+    replicas of its partition, then to the rack with the fewest, then to the machine with the fewest replicas per
+    broker. The brokers of a machine take turns.
     """
     rack_of = {machine: racks[ids[0]] for machine, ids in members.items()}
     machine_of = {broker: machine for machine, ids in members.items() for broker in ids}

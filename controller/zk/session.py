@@ -88,7 +88,10 @@ class SessionHandler:
 
 
 class Session(Protocol):
-    """One ZooKeeper session after the other. Handlers survive sessions, watches and requests do not."""
+    """Access to ZooKeeper through one session after another.
+
+    Handlers survive a session; watches and requests do not.
+    """
 
     @property
     def session_id(self) -> int:

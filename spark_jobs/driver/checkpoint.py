@@ -63,7 +63,10 @@ class Checkpoint:
         return self.planned() == self.committed() and self.reached() == position and self.files.exists(self._metadata)
 
     def follow(self, position: Position | None) -> None:
-        """Like `move_to`, but a batch that is planned from this position stays. None leaves the checkpoint alone."""
+        """Move the checkpoint to a position unless it is there, so that a batch planned from there stays.
+
+        None leaves the checkpoint alone.
+        """
         if position is not None and (self.reached() != position or not self.files.exists(self._metadata)):
             # With an id of its own, so that its batches cannot pass for those of an earlier query.
             self.move_to(position, random_uuid(SystemChance()))

@@ -22,10 +22,7 @@ class Notes:
         return dict(json.loads(self._files.read(self._name(numbers[-1])))) if numbers else {}
 
     def write(self, document: Mapping[str, Any]) -> None:
-        """Store a new version and delete the old ones.
-
-        The previous version stays, because a reader may just have listed it.
-        """
+        """Store a new version, and delete all older ones but the previous, which a reader may just have listed."""
         numbers = self._numbers()
         self._files.write(self._name(max(numbers, default=-1) + 1), json.dumps(document))
         self._files.change([], [self._name(each) for each in numbers[:-1]])

@@ -67,7 +67,7 @@ class Launch(NamedTuple):
 
 
 def spark_options(function: F) -> F:
-    """``--master``, ``--conf`` and ``--json`` of a job, which is given them as `launch`.
+    """Add ``--master``, ``--conf`` and ``--json`` to a job, which is given them as `launch`.
 
     With spark-submit the session is there already and they are not needed.
     """
@@ -105,7 +105,7 @@ def _driver_java_options(confs: tuple[str, ...]) -> str:
 
 
 def kafka_options(function: F) -> F:
-    """`cluster_options` and ``--option``: a job is given the options of its source or sink as `kafka`."""
+    """Add `cluster_options` and ``--option`` to a job, which is given its source's or sink's options as `kafka`."""
 
     @functools.wraps(function)
     def with_kafka(*, kafka: dict[str, str], options: tuple[str, ...], **others: Any) -> Any:
@@ -122,8 +122,10 @@ def kafka_options(function: F) -> F:
 
 
 def cluster_options(function: F) -> F:
-    """``--bootstrap-server`` and ``--command-config``: a job is given the options that lead into the cluster as
-    `kafka`. `odradek spark` knows the cluster of the `odradek dev` that runs, spark-submit none."""
+    """Add ``--bootstrap-server`` and ``--command-config`` to a job, which is given the connection options as `kafka`.
+
+    `odradek spark` knows the cluster of the `odradek dev` that runs, but spark-submit knows none.
+    """
 
     @functools.wraps(function)
     def with_cluster(*, bootstrap_server: str, **others: Any) -> Any:
@@ -175,7 +177,7 @@ def _remember(context: click.Context, _: click.Parameter, value: Path | None) ->
 
 
 def topic_options(function: F) -> F:
-    """``--topics`` and ``--pattern``: a job is given the source's option for them as `chosen`."""
+    """Add ``--topics`` and ``--pattern`` to a job, which is given the source's option for them as `chosen`."""
 
     @functools.wraps(function)
     def with_topics(*, topics: str, pattern: bool, **others: Any) -> Any:

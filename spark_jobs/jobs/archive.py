@@ -222,7 +222,7 @@ def with_settings(launch: Launch, path: str, kind: str | None) -> Launch:
 
 
 def format_option(function: F) -> F:
-    """``--format``, given as `kind`."""
+    """Add ``--format`` to a job, which is given it as `kind`."""
     help_text = "Archive format. Default: the format of the existing archive, or parquet for a new one."
     return click.option("--format", "kind", type=click.Choice([PARQUET, DELTA]), help=help_text)(function)
 

@@ -92,7 +92,7 @@ class Mirror:
         return (writer.trigger(processingTime=every) if every else writer.trigger(availableNow=True)).start()
 
     def _recover(self, source: ReadOptions) -> None:
-        """After a crash, or without the right checkpoint: find what is copied, and continue after it."""
+        """Find what is copied and continue after it, after a crash or without the right checkpoint."""
         from odradek.spark_jobs.jobs.mirroring.read_back import enter_copies
 
         target = ReadOptions.parse({**lookup_options(self._target), "subscribePattern": ".*"}, streaming=False)

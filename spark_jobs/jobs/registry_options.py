@@ -28,7 +28,7 @@ _PASSWORD_VARIABLE = "ODRADEK_REGISTRY_PASSWORD"
 
 
 def login_options(function: F) -> F:
-    """``--registry-user`` and ``--registry-ca``, for `login_of`."""
+    """Add ``--registry-user`` and ``--registry-ca`` to a job, for `login_of`."""
     user_help = f"User for the registry. The password is read from {_PASSWORD_VARIABLE}."
     ca_help = "PEM file with the certificate authority of the registry."
     with_ca = click.option("--registry-ca", metavar="FILE", help=ca_help)(function)
@@ -36,7 +36,7 @@ def login_options(function: F) -> F:
 
 
 def context_option(function: F) -> F:
-    """``--registry-context``, for `login_of`."""
+    """Add ``--registry-context`` to a job, for `login_of`."""
     help_text = "Registry context in which schema ids are looked up."
     return click.option("--registry-context", metavar="NAME", help=help_text)(function)
 
@@ -52,7 +52,7 @@ def login_of(
 
 
 def of_client_file(url: str | None, login: Login) -> tuple[str | None, Login]:
-    """`with_client_file` for the file of ``--command-config``. Raises click.UsageError."""
+    """Complete a registry's URL and login from the file of ``--command-config``. Raises click.UsageError."""
     context = click.get_current_context(silent=True)
     settings = {} if context is None else context.meta.get(CLIENT_SETTINGS, {})
     if KEYS.isdisjoint(settings):
@@ -75,7 +75,10 @@ def dev_registry(kafka: Mapping[str, str], login: Login) -> tuple[str | None, Lo
 
 
 def registry_options(function: F) -> F:
-    """Below `kafka_options`: a job is given the registry, or None, as `registry`. It may add `context_option`."""
+    """Add ``--schema-registry`` and its login to a job, which is given the registry, or None, as `registry`.
+
+    It must stand below `kafka_options`. The job may add `context_option`.
+    """
 
     @click.option(
         "--schema-registry",

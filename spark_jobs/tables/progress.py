@@ -37,9 +37,9 @@ ROWS, OFFSETS = "rows", "offsets"
 
 @dataclass(frozen=True, slots=True)
 class Letters:
-    """Where dead letters may exist already.
+    """The records that may have dead letters already.
 
-    Records before ``until`` may have dead letters already, at or after ``since`` in the dead-letter topic.
+    They are those before ``until``, and their letters are at or after ``since`` in the dead-letter topic.
     """
 
     since: Position
@@ -67,7 +67,7 @@ class Note:
     state: Mapping[str, Any] = field(default_factory=dict)
 
     def text(self) -> str:
-        """As JSON."""
+        """Encode the note as JSON."""
         letters = self.letters and [self.letters.since.to_json(), self.letters.until.to_json()]
         position = self.position and self.position.to_json()
         return json.dumps({"position": position, "open": self.is_open, "letters": letters, "state": self.state})

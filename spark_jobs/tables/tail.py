@@ -100,7 +100,7 @@ class _Records(NamedTuple):
 
 
 def _in_order(records: Sequence[_Records]) -> list[int]:
-    """Their schemas, by the first record of each."""
+    """Return the records' schema ids, in the order of each one's first record."""
     return list(dict.fromkeys(each.number for each in sorted(records)))
 
 
@@ -226,7 +226,7 @@ class _Run:
             self.accepted = [_Records(tuple(place), int(number), size) for number, place, size in found]
 
     def corrected(self, plans: _Plans, schema: Any) -> _Run:
-        """Itself if it has had these plans and columns, else a run with them."""
+        """Return this run if it has had these plans and columns, and otherwise a new run with them."""
         is_same = all(each.plan == plans.get(each.number) for each in self.groups)
         if is_same and c.sql_type(schema) == c.sql_type(self.job.schema):
             return self

@@ -225,7 +225,10 @@ def _enum(symbols: list[str]) -> Read:
 
 
 def _blocks(item: Read, *, named: bool) -> Read:
-    """A list or a map: blocks of items, the last of none; a negative count has the block's size behind it."""
+    """Return the reader of an array or, if `named`, a map.
+
+    Both are blocks of items, the last of none. A negative count has the block's size behind it.
+    """
 
     def read(reader: _Reader, level: int) -> Any:
         if level > MAX_DEPTH:

@@ -92,7 +92,10 @@ class SchemaWorker:
         return [done.get(index, refusal or reason) for index, refusal in enumerate(refusals)]
 
     def ask(self, request: dict[str, Any]) -> dict[str, Any]:
-        """The child's `Catalog.respond`. A failure of the child has the same form as one of the registry."""
+        """Have the child run `Catalog.respond`, and return the response.
+
+        A failure of the child has the same form as one of the registry.
+        """
         call, reason = _Call(self._clock.monotonic_ms() + self._deadline_ms), _BUSY
         if self._lock.acquire(timeout=self._deadline_ms / 1000):
             try:

@@ -157,7 +157,7 @@ class AclAuthorizer:
         return found
 
     def create_acls(self, bindings: Sequence[Binding]) -> list[ApiError | None]:
-        """Add ACLs; one that is there already is no error. What went wrong, for each."""
+        """Add ACLs, and return the error or None for each. One that exists already is no error."""
         errors: list[ApiError | None] = [self._fault(binding) for binding in bindings]
         by_pattern: dict[Pattern, list[int]] = {}
         for number, binding in enumerate(bindings):

@@ -38,7 +38,7 @@ class JaasSources:
         self._file: JaasFile | None = None
 
     def over(self, config: Levels) -> JaasSources:
-        """The same file with other values."""
+        """Return sources that share this JAAS file, but read other config values."""
         other = JaasSources(config, self._environment)
         other._file = self._file
         return other

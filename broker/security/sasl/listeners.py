@@ -104,8 +104,10 @@ class SaslListeners:
         """Those that are kept fresh, by their listeners."""
 
     def check(self, listener: str, proposed: Levels) -> None:
-        """Whether a listener could be served with these values. Raises `ConfigError`. Nothing of it stays: handlers of
-        the user's own are loaded and not made."""
+        """Raise `ConfigError` unless a listener could be served with these values.
+
+        Nothing of the trial stays: the user's own handlers are loaded, but not instantiated.
+        """
         trial = SaslListeners(
             proposed, self._clock, self._credentials, self._find_token, self._answer_versions, self._signed_tokens
         )

@@ -192,7 +192,7 @@ class ClientProtocol(asyncio.Protocol):
             self.transport.close()
 
     def _reading(self) -> None:
-        """Read on, or not: too many answers wait for the disk or for the client."""
+        """Pause reading while too many answers wait for the disk or for the client, and resume it afterwards."""
         if self.transport is None or self.transport.is_closing():
             return
         full = (

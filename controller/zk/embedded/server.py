@@ -145,7 +145,7 @@ class Server:
             self._deliver(client, encode(Answer(PING_XID, self._durable_zxid)))
 
     def flush(self) -> None:
-        """At the end of a client's round: write out, and give the disk what has come."""
+        """Write out the clients' frames and start writing pending transactions, at the end of a client's round."""
         dirty, self._dirty = self._dirty, {}
         for client in dirty:
             client.write_out()

@@ -85,9 +85,11 @@ class KazooSession:
         socket_path: str | None = None,
         must_stop: Callable[[], bool] = lambda: False,
     ) -> None:
-        """`connect` as in `zookeeper.connect`. `client_options` go to kazoo (SASL); `tls` is asked for the
-        context of each connection, which is in plain text without it. With `socket_path`, connections go to that Unix
-        socket instead of the hosts. `must_stop` ends the wait for the first connection.
+        """Configure the sessions, the first of which `start` opens.
+
+        `connect` is as in `zookeeper.connect`. `client_options` go to kazoo (SASL); `tls` is asked for the context of
+        each connection, which is in plain text without it. With `socket_path`, connections go to that Unix socket
+        instead of the hosts. `must_stop` ends the wait for the first connection.
 
         `max_in_flight` bounds the requests on the wire; a submitter waits at the bound. Without a `clock` neither
         latencies nor waits are measured.
@@ -405,7 +407,7 @@ class KazooSession:
         self._renewer.wake()
 
     def _renew(self) -> float | None:
-        """A step from a lost session to a new one: the old is discarded, then a new one is tried for until it is there.
+        """Discard a lost session, and try once to open a new one.
 
         Returns when to try again, None if there is nothing to renew.
         """

@@ -166,7 +166,7 @@ class ZnodeAccess:
         return response if response.code in handled else expect(response, request.path)
 
     def _checked_write(self, request: Create | Delete | SetData, fence: int, *handled: Code) -> Response:
-        """`_checked`, behind the fence."""
+        """Make one fenced write, and return its response. An error other than those `handled` raises `ZkError`."""
         (response,) = self.fenced([request], fence)
         return response if response.code in handled else expect(response, request.path)
 

@@ -93,7 +93,7 @@ class ConfigZnodes(ControllerZnodes):
     def change_config(
         self, entity_path: str, config: Mapping[str, str], version: int = ANY_VERSION, *, needs_controller: bool = True
     ) -> None:
-        """`set_config` and the notification of all brokers, in one transaction, if the znode still has `version`.
+        """Replace an entity's overrides and notify all brokers in one transaction, if the znode still has `version`.
 
         An entity that is nothing but its config is removed with its last override. Raises `ConfigConflictError`, and
         `ZkError` with `NO_NODE` for a topic that does not exist.

@@ -99,7 +99,7 @@ class NotificationZnodes(ZnodeAccess):
         self.create_recursive(paths.FEATURE, encode_feature(feature), fail_if_exists=False)
 
     def update_feature(self, change: Callable[[FeatureZnode], FeatureZnode], fence: int) -> int:
-        """`update` for `/feature`; returns its version."""
+        """Replace `/feature` by what `change` makes of it, as `update` does, and return its version."""
 
         def changed(data: bytes | None) -> bytes | None:
             current = decode_feature(data)

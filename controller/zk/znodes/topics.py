@@ -63,7 +63,10 @@ class TopicZnodes(ZnodeAccess):
         self.create_recursive(paths.topic(topic), encode_topic(znode))
 
     def update_topic(self, topic: str, change: Callable[[TopicZnode], TopicZnode], fence: int = UNFENCED) -> None:
-        """`update` for a topic's id and assignment, which the controller and CreatePartitions both write."""
+        """Replace a topic's id and assignment by what `change` makes of them, as `update` does.
+
+        Both the controller and CreatePartitions write this znode.
+        """
         self.update(paths.topic(topic), lambda data: encode_topic(change(decode_topic(topic, data))), fence)
 
     def set_topic(self, topic: str, znode: TopicZnode, fence: int = UNFENCED) -> None:

@@ -102,7 +102,7 @@ def resolve(
 
 
 def _of_group(metadata: TopicMetadata, partitions: list[Partition], reset: str) -> dict[Partition, int]:
-    """Where the group stands; partitions without an offset as odradek.group.reset says."""
+    """Return the group's committed offsets, and for other partitions those that odradek.group.reset names."""
     found = metadata.committed(partitions)
     missing = [partition for partition in partitions if partition not in found]
     if missing and reset == "none":

@@ -80,7 +80,10 @@ def _column(each: Any) -> str | None:
 
 
 def _narrow(limits: list[int], each: Any) -> None:
-    """Limits for a column that is never null. A comparison with null holds for no row, nor does its negation."""
+    """Narrow `limits` in place by a filter on a column that is never null.
+
+    A comparison with null holds for no row, nor does its negation.
+    """
     kind = type(each).__name__
     if kind in ("IsNotNull", "Not"):
         # What Spark can turn round, such as NOT (a < b), it has; what is left cuts at most single values out.
@@ -111,7 +114,10 @@ def _is_never_true(child: Any) -> bool:
 
 
 def _open(kind: str, value: Any) -> int:
-    """What an open end takes away; nothing of timestamps, whose microseconds are cut off here."""
+    """Return 1 if a comparison excludes its bound, and otherwise 0.
+
+    It is always 0 for timestamps, whose microseconds are cut off here.
+    """
     return int(not kind.endswith("OrEqual") and isinstance(value, int))
 
 

@@ -104,7 +104,10 @@ def given_to(tasks: Sequence[Prepared]) -> Tally:
 
 
 def _for_other_topics(tasks: Sequence[Prepared], markers: Sequence[Marker], content: bool) -> list[Prepared] | None:
-    """If some topics have all their rows and the others, such as recreated ones, have none: the tasks for those."""
+    """Return the tasks for the topics that have no rows yet, such as recreated ones.
+
+    Returns None unless the other topics have all their rows, and those tasks have sent nothing to them.
+    """
     complete = {each.topic for each in markers}
     for topic in complete:
         own = [each for each in markers if each.covers(topic)]

@@ -81,7 +81,7 @@ class Times:
             self._widen(min(self.counts) << self.power, max(self.counts) << self.power)
 
     def _widen(self, low: int, high: int) -> None:
-        """Wider bars, until MAX_TIMES of them reach from the lowest to the highest instant."""
+        """Widen the bars until MAX_TIMES of them reach from the lowest to the highest instant."""
         if self.counts:
             low, high = min(low, min(self.counts) << self.power), max(high, max(self.counts) << self.power)
         power = self.power

@@ -50,7 +50,10 @@ def content(array: pa.Array) -> npt.NDArray[np.uint8]:
 
 
 def grouped(pieces: Pieces, lengths: Int64s | Mask) -> pa.Array:
-    """For each length, so many successive values as one. A mask puts them where it is set, and nothing elsewhere."""
+    """Join as many successive values as each length says into one value.
+
+    A mask puts the values where it is set, and nothing elsewhere.
+    """
     ends = _running(lengths)
     array = joined(pieces, int(ends[-1]))
     return _array(edges(array)[ends], array.buffers()[2] or b"")

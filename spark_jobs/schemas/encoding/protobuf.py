@@ -204,7 +204,7 @@ def _inner(field: Any, kind: pa.DataType) -> Write:
 
 
 def _of_parts(message: Any, types: dict[str, pa.DataType], split: Callable[[Values], list[Any]]) -> Write:
-    """A well-known message, from the fields that `split` makes of each value."""
+    """Return the function that writes a well-known message from the fields that `split` makes of each value."""
     write = _message(message, pa.struct(types))
     return lambda values: write(values.of(pa.StructArray.from_arrays(split(values), list(types))))
 

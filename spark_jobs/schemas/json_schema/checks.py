@@ -100,7 +100,7 @@ class Checks:
         return None if members is None else [schema, *members]
 
     def of_values(self, schema: Node, kind: Kind) -> Callable[[pa.Array], None]:
-        """Refuses the integers, floats or strings that break the schema."""
+        """Return a check that refuses the integers, floats or strings that break the schema."""
         pattern = linear(python_pattern(schema["pattern"])) if kind == Kind.STRING and "pattern" in schema else None
         if pattern is not None:
             schema = {keyword: each for keyword, each in schema.items() if keyword != "pattern"}

@@ -101,7 +101,7 @@ class _Planner:
         return node, build
 
     def _part(self, node: int, part: int, kind: Kind, schemas: list[Node], target: Target | None) -> Build:
-        """The values of one kind that `node` has."""
+        """Plan the values of one kind that `node` has, and return their builder."""
         if kind in (Kind.INTEGER, Kind.FLOAT, Kind.STRING):
             return _scalars(part, kind, [self._checks.of_values(each, kind) for each in schemas])
         in_loop = IN_LOOP.get(kind, set())

@@ -36,7 +36,7 @@ def decimal_type(field: Any) -> pa.DataType:
 
 
 def decimal_converter(field: Any) -> Callable[[Any], Any]:
-    """From a Decimal message to the column's value. The function raises RecordError instead of rounding."""
+    """Return the function from a Decimal message to the column's value. It raises RecordError instead of rounding."""
     column = decimal_type(field)
     if column == pa.string():
         return _as_text

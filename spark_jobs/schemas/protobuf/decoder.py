@@ -227,7 +227,7 @@ def _column(field: Any, values: list[Any], type_: pa.DataType) -> pa.Array:
 
 
 def _converter(field: Any) -> Callable[[Any], Any]:
-    """From a value of this field to what pyarrow takes."""
+    """Return the function from a value of this field to what pyarrow takes."""
     if field.cpp_type == field.CPPTYPE_ENUM:
         names = {each.number: each.name for each in reversed(field.enum_type.values)}  # the first of several names
         return lambda value: names.get(value, str(value))
@@ -251,7 +251,7 @@ def _timestamp(value: Any) -> datetime.datetime:
 
 
 def _message_converter(descriptor: Any) -> Callable[[Any], Any]:
-    """From a message to a dict. The function raises FieldError."""
+    """Return the function from a message to a dict. It raises FieldError."""
     fields = [(each.name, _plain(each)) for each in descriptor.fields]
 
     def convert(message: Any) -> dict[str, Any]:
@@ -278,7 +278,7 @@ def _as_json(message: Any) -> str:
 
 
 def _plain(field: Any) -> Callable[[Any], Any]:
-    """From a message to the value of one of its fields, as pyarrow takes it."""
+    """Return the function from a message to the value of this field, as pyarrow takes it."""
     if is_map(field):
         key, value = (_converter(each) for each in field.message_type.fields)
         return lambda message: [(key(k), value(v)) for k, v in getattr(message, field.name).items()]

@@ -38,7 +38,10 @@ class Entry(NamedTuple):
 
 
 def read_log(path: Path, first_zxid: int) -> Iterator[Entry]:
-    """All complete entries; a torn last one was never acknowledged. Raises StoreError for other damage, and OSError."""
+    """Yield a log's complete entries. A torn last one was never acknowledged, and is left out.
+
+    Raises StoreError for other damage, and OSError.
+    """
     with path.open("rb") as file:
         end = _end_of_content(file)
         file.seek(0)

@@ -12,7 +12,7 @@ _EMPTY_PASSWORD = b""
 
 
 def decode_connect(frame: bytes) -> records.ConnectRequest:
-    """The first frame of a connection. Raises JuteError."""
+    """Decode the first frame of a connection. Raises JuteError."""
     reader = Reader(frame)
     reader.int32()  # protocol version, always 0
     zxid, timeout, session = reader.int64(), reader.int32(), reader.int64()
@@ -23,7 +23,7 @@ def decode_connect(frame: bytes) -> records.ConnectRequest:
 
 
 def decode_header(frame: bytes) -> tuple[int, int]:
-    """xid and type of any other frame. Raises JuteError."""
+    """Return the xid and the type of a frame after the first. Raises JuteError."""
     reader = Reader(frame)
     return reader.int32(), reader.int32()
 

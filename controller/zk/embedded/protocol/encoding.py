@@ -25,7 +25,7 @@ _END_OF_MULTI = _OP.pack(-1, True, -1)
 
 
 def encode(message: Message) -> bytes:
-    """A whole frame; empty for `Close`."""
+    """Encode a message as a whole frame, which is empty for `Close`."""
     match message:
         case records.Answer(xid, zxid, code, body):
             payload = b"" if body is None else _ENCODERS[type(body)](body)

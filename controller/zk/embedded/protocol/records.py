@@ -139,7 +139,7 @@ class Multi(NamedTuple):
 
 
 class MultiRead(NamedTuple):
-    """Pairs of GET_DATA or GET_CHILDREN and what to read."""
+    """A multiRead request: pairs of GET_DATA or GET_CHILDREN and what to read."""
 
     ops: list[tuple[int, Read]]
 

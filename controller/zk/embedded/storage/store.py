@@ -97,7 +97,7 @@ class FileStore:
         return bool(self._pending)
 
     def take(self) -> bytes:
-        """One frame of all that came since; a new log when the old one is full."""
+        """Return the pending transactions as one frame, and begin a new log if the old one is full."""
         data = frame(b"".join(self._pending))
         if self._written > self._log_bytes:
             first = self._last_zxid - len(self._pending) + 1
