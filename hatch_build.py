@@ -26,6 +26,7 @@ from pathlib import Path
 from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
+from hatchling.metadata.core import CoreMetadata
 from hatchling.metadata.plugin.interface import MetadataHookInterface
 from packaging.tags import interpreter_version, platform_tags
 
@@ -248,14 +249,27 @@ class DependenciesHook(MetadataHookInterface):
             metadata["dependencies"] += [f"{each}; sys_platform != 'win32'" for each in regex]
 
 
+def _leave_requirements_open(metadata: CoreMetadata) -> None:
+    """Keeps all requirements out of a source distribution's PKG-INFO, which may be installed on another platform.
+
+    If that file names any, hatchling and uv take the dependencies from it, and `DependenciesHook` does not run.
+    """
+    for requirements in (metadata.dependencies, *metadata.optional_dependencies.values()):
+        requirements.clear()
+    metadata.dynamic.append("dependencies")
+
+
 class LoopsHook(BuildHookInterface):  # type: ignore[type-arg]
     def dependencies(self) -> list[str]:
-        return tools(platform_tags())
+        return [] if self.target_name == "sdist" else tools(platform_tags())
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
+        self._scratch = tempfile.TemporaryDirectory()
+        if self.target_name == "sdist":
+            _leave_requirements_open(self.metadata.core)
+            return
         if version == "editable" and not Path(self.root, ".editable", "odradek", "log").is_dir():
             self.app.abort(_NO_LINKS)
-        self._scratch = tempfile.TemporaryDirectory()
         try:
             built = build_loops(ROOT / FOLDER if version == "editable" else Path(self._scratch.name))
         except (CompileError, OSError) as error:  # such as a checkout that this user may only read

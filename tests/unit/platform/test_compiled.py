@@ -4,10 +4,10 @@ import os
 import shutil
 import subprocess
 import sys
+import tarfile
 from unittest import mock
 
 import pytest
-from packaging.tags import platform_tags
 
 import hatch_build
 from odradek.log.records import core
@@ -16,6 +16,7 @@ from tests.support.house import FOLDERS
 from tests.support.loops import interpreted, require_compiler, require_library
 from tests.support.paths import ROOT
 
+GLIBC, COMPILED = "manylinux_2_28_x86_64", "odradek/platform/compiled.py"
 FORMS = """
 import importlib
 from odradek.platform.compiled import FINDER, is_compiled
@@ -87,17 +88,37 @@ def test_a_wheel_is_tagged_by_the_python_that_builds_it(monkeypatch):
     assert data["tag"].startswith("cp312-abi3-")
 
 
-def test_an_installer_that_asks_only_for_the_metadata_learns_of_re2(tmp_path):
-    """uv does so, whereas pip builds the wheel first."""
-    program = f"import hatchling.build as b; b.prepare_metadata_for_build_wheel({str(tmp_path)!r})"
-    subprocess.run([sys.executable, "-P", "-c", program], cwd=ROOT, check=True, timeout=120)
-    [metadata] = tmp_path.glob("*/METADATA")
-    required = [
-        line for line in metadata.read_text().splitlines() if "Requires-Dist" in line and "extra ==" not in line
-    ]
+def requires_re2(source, folder, platform):
+    """Asks only for the metadata, as uv does, whereas pip builds the wheel first."""
+    folder.mkdir(exist_ok=True)
+    program = f"import packaging.tags as tags; tags.platform_tags = lambda: [{platform!r}]\n"
+    program += f"import hatchling.build as b; b.prepare_metadata_for_build_wheel({str(folder)!r})"
+    subprocess.run([sys.executable, "-P", "-c", program], cwd=source, check=True, timeout=120)
+    [metadata] = folder.glob("*/METADATA")
+    lines = [line for line in metadata.read_text().splitlines() if line.startswith("Requires-Dist")]
+    assert any("pyspark" in line for line in lines)
+    required = [line for line in lines if "extra ==" not in line]
     assert any("kazoo" in line for line in required)
-    has_wheel = hatch_build.has_re2_wheel(platform_tags(), is_free_threaded=hatch_build._IS_FREE_THREADED)
-    assert any("google-re2" in line for line in required) == has_wheel
+    return any("google-re2" in line for line in required)
+
+
+def test_an_installer_that_asks_only_for_the_metadata_learns_of_re2(tmp_path):
+    assert requires_re2(ROOT, tmp_path, GLIBC) is not hatch_build._IS_FREE_THREADED
+
+
+def test_a_source_distribution_leaves_re2_to_the_machine_that_installs_it(tmp_path):
+    tree = tmp_path / "tree"
+    for name in ("pyproject.toml", "README.md", "LICENSE", "hatch_build.py", "network/version.py", COMPILED):
+        (tree / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(ROOT / name, tree / name)
+    program = f"import hatchling.build as b; b.build_sdist({str(tmp_path)!r})"
+    subprocess.run([sys.executable, "-P", "-c", program], cwd=tree, check=True, timeout=120)
+    with tarfile.open(next(tmp_path.glob("*.tar.gz"))) as archive:
+        declared = archive.extractfile(next(each for each in archive if each.name.endswith("PKG-INFO"))).read()
+    (tree / "PKG-INFO").write_bytes(declared)
+    assert not requires_re2(tree, tmp_path / "musl", "musllinux_1_2_x86_64")
+    assert requires_re2(tree, tmp_path / "glibc", GLIBC) is not hatch_build._IS_FREE_THREADED
+    assert b"\nDynamic: Requires-Dist\n" in declared  # or uv would not ask
 
 
 def test_a_process_keeps_its_form_when_a_build_removes_the_library(checkout):
