@@ -8,7 +8,7 @@ share a machine count as one, because they lose the same records.
 |-----------------------------------------------------------------------|----------------------------------------------|
 | a follower has committed records that the last leader lacks           | the best replica that has them               |
 | a candidate is not in doubt                                           | the best, or an ISR member that continues it |
-| all replicas, but the candidates' logs are missing or empty           | none, unless another has a log to stand in   |
+| all replicas; each candidate has lost records, and one its whole log  | none: wait for its disk, or for an operator  |
 | enough candidates to include a complete one, or all replicas          | the best of them                             |
 | otherwise                                                             | none: wait for the other replicas            |
 
@@ -108,7 +108,7 @@ class Verdict:
     wait_ms: int | None = None
     """How long the wait may still last, if it ends by itself."""
     is_lost: bool = False
-    """No replica has the partition's log, so it waits for a disk, an operator or an unclean election."""
+    """No replica has the complete log, so the partition waits for a disk, an operator or an unclean election."""
 
 
 @dataclass(frozen=True)
@@ -166,7 +166,7 @@ class Ballot:
         leader = self._best_in_doubt()
         if leader in self.barred:
             return Verdict()
-        return Verdict(is_lost=True) if self._would_replace_log(leader) else Verdict(leader, (leader,))
+        return Verdict(is_lost=True) if self._awaits_missing_log() else Verdict(leader, (leader,))
 
     def unclean_wait(self) -> Verdict | None:
         """What an unclean election waits for, unless an operator asks for it."""
@@ -342,15 +342,10 @@ class Ballot:
             [leader, *(each for each in reports if reports[each].end_offset > reports[leader].end_offset)]
         )
 
-    def _would_replace_log(self, leader: int) -> bool:
-        """Whether a candidate's missing log may be the only one that has the records.
-
-        A `leader` that has lost its own and is no candidate has fetched just a part of them since.
-        """
+    def _awaits_missing_log(self) -> bool:
+        """Whether a candidate's missing log may be the only one that has every committed record."""
         heard = self._heard
-        if self._may_be_complete(heard) or not any(self.reports[each].lacks_log for each in heard):
-            return False
-        return self._is_empty(leader) or (all(map(self._is_empty, heard)) and not self._may_be_complete([leader]))
+        return not self._may_be_complete(heard) and any(self.reports[each].lacks_log for each in heard)
 
     def _has_lost_more(self, broker: int, other: int) -> bool:
         """Whether `broker` has lost earlier records that `other` has. A longer log does not make up for that."""

@@ -48,7 +48,7 @@ def one_by_one(elect: Callable[[TopicPartition, PartitionState], Election]) -> R
 
 def _why_unled(partition: TopicPartition, verdict: Verdict) -> str:
     if verdict.is_lost:
-        return f"No replica has the log of {partition}: mount the disks, or run `odradek log give-up --missing`"
+        return f"No replica has the whole log of {partition}: mount the disks, or run `odradek log give-up --missing`"
     return (
         f"{partition} waits for replicas {list(verdict.awaited)}: no online replica is known to have every "
         "acknowledged record"

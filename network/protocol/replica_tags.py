@@ -339,7 +339,7 @@ class Standing(Message, flexible=0):
     until_ms: int = int64(default=-1, tag=2)
     """When the wait ends by itself, by the controller's clock."""
     is_lost: bool = boolean(tag=3)
-    """All replicas have reported, and none has the partition's log."""
+    """All replicas have reported, and none is known to have the partition's whole log."""
 
 
 class Isolated(Message, flexible=0):

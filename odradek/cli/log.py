@@ -285,8 +285,8 @@ def _ask_of_scrub(client: ClusterClient, broker: int, request: DescribeLogDirsRe
 @click.option(
     "--missing",
     is_flag=True,
-    help="In place of TOPIC:PARTITION, give up every partition whose log is missing on all its brokers, including the "
-    "internal ones. They start with empty logs. The brokers must be running.",
+    help="In place of TOPIC:PARTITION, give up every partition whose log is missing on all its in-sync replicas, "
+    "including the internal ones. They start with what other replicas have, or empty. The brokers must be running.",
 )
 def give_up(partition: str | None, bootstrap_server: str, force: bool, missing: bool) -> None:
     """Give up the damaged offsets of a partition that no replica has intact, so that consumers can continue.

@@ -1,7 +1,7 @@
 """Keeps an empty log from replacing a partition's only copy, as after a start on a disk that is not mounted.
 
 The replica creates no log, and neither leads nor follows, under any controller. One that reads its report takes it out
-of the ISR, and leaves the partition without a leader unless another replica has the log. That ends with a start that
+of the ISR, and leaves the partition without a leader unless another has all its records. That ends with a start that
 finds the log, an unclean election, `give_up`, or the topic's deletion.
 """
 
@@ -58,7 +58,7 @@ def announce(missing: Sequence[TopicPartition]) -> None:
         logger.error(
             "the only copy of %s is not in log.dirs: %s. They stay offline. Mount the disk or correct log.dirs, and "
             "restart this broker. If the records are lost for good, `odradek log give-up --missing` starts all such "
-            "partitions empty",
+            "partitions with what other replicas have, or empty",
             counted(len(missing), "partition"),
             ", ".join(map(str, missing[:_NAMED])) + (", ..." if len(missing) > _NAMED else ""),
         )

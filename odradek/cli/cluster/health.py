@@ -388,7 +388,7 @@ def _missing_lines(picture: Picture) -> list[str]:
     return [
         listing(f"broker {broker} lacks the only copy of {counted(len(missing), 'partition')}", missing)
         + ". They stay offline. Mount its disk or correct log.dirs, and restart it. If the records are lost for good, "
-        "`odradek log give-up --missing` starts all such partitions empty"
+        "`odradek log give-up --missing` starts all such partitions with what other replicas have, or empty"
         for broker, missing in picture.missing_copies.items()
         if missing
     ]

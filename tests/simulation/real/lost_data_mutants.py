@@ -92,7 +92,7 @@ def no_replica_is_eligible(patch):
 def the_first_to_return_is_elected(patch):
     real = Ballot._awaited
     patch.setattr(Ballot, "_awaited", lambda self: () if self.reports else real(self))
-    patch.setattr(Ballot, "_would_replace_log", lambda self, leader: False)
+    patch.setattr(Ballot, "_awaits_missing_log", lambda self: False)
 
 
 @mutation(Invariant.DURABILITY, a_longer_log_of_an_older_epoch_loses)

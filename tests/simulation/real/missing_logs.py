@@ -40,7 +40,7 @@ def _stays_offline(site, *numbers):
         return any(site.cluster.brokers[each].server.replica_manager.partitions.leaders() for each in numbers)
 
     if site.cluster.runtime.run(is_led, 2_000):
-        raise InvariantBroken(Invariant.CLEAN_ELECTION, "a log that was created empty leads")
+        raise InvariantBroken(Invariant.CLEAN_ELECTION, "a replica leads while the complete log is missing")
     assert any(map(site.lacks_only_copy, numbers))
 
 
@@ -102,7 +102,7 @@ def enabling_unclean_elections_starts_them_empty(site):
 @script
 def nothing_is_given_up_while_a_replica_is_awaited(site):
     site.begin(10)
-    site.stop(1, 2, 3)
+    site.stop(2, 3, 1)
     _unmount(site, 2, 3)
     site.start(2, 3)
     site.wait(lambda: site.standing().awaited == [1])
@@ -124,6 +124,67 @@ def a_replica_that_has_not_caught_up_since_its_loss_does_not_stand_in(site):
     _stays_offline(site, 1, 2, 3)
     _mount(site, disks)
     site.check_whole(1, 2, 3)
+
+
+def _start_with_a_stale_replica(site, **config):
+    """Broker 3 has half of the records, and the others start on unmounted disks."""
+    site.begin(10, **config)
+    site.stop(3)
+    site.produce(10)
+    site.stop(1, 2)
+    disks = _unmount(site, 1, 2)
+    site.start(1, 2, 3)
+    return disks
+
+
+def _keeps_the_first_half(site):
+    del site.values[10:]
+    site.produce(2)
+    site.check_whole(1, 2, 3)
+
+
+@script
+def a_replica_that_was_out_of_sync_does_not_stand_in(site):
+    disks = _start_with_a_stale_replica(site)
+    _stays_offline(site, 1, 2, 3)
+    _mount(site, {2: disks[2]})
+    site.check_whole(1, 2, 3)
+
+
+@script
+def it_leads_once_the_missing_logs_are_given_up(site):
+    _start_with_a_stale_replica(site)
+    _stays_offline(site, 1, 2, 3)
+    site.give_up_missing(1, 2)
+    _keeps_the_first_half(site)
+
+
+@script
+def it_leads_after_an_operators_unclean_election(site):
+    _start_with_a_stale_replica(site)
+    _stays_offline(site, 1, 2, 3)
+    assert site.elect(1) == 0
+    _keeps_the_first_half(site)
+
+
+@script
+def it_leads_if_unclean_elections_are_enabled(site):
+    _start_with_a_stale_replica(site, unclean_leader_election_enable="true")
+    _keeps_the_first_half(site)
+
+
+@script
+def a_candidate_with_a_part_of_its_log_does_not_stand_in(site):
+    site.begin(10, replicas=(1, 2), min_insync_replicas=2)
+    site.stop(1, 2)
+    with site.disk(2) as (_, log):
+        name = f"{0:020d}.log"
+        log.names[name] = File(log.names[name].durable[:200])
+    disks = _unmount(site, 1)
+    site.start(1, 2)
+    _stays_offline(site, 1, 2)
+    _mount(site, disks)
+    site.check_whole(1, 2)
 
 
 @script
