@@ -8,6 +8,7 @@ from typing import Any
 
 from odradek.broker.cluster.zookeeper_errors import client_error_of
 from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.contract import POOL
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.requests.registry import HANDLERS, ApiHandler, Call, RefusedError
 from odradek.network.protocol.codec.bounded import MAX_ENTRIES
@@ -17,7 +18,10 @@ from odradek.network.server.requests.request import Request
 
 logger = logging.getLogger("broker.requests.failures")
 
-TOO_MANY_ENTRIES = f"has more than {MAX_ENTRIES:,} entries, such as topics and partitions; split it"
+TOO_MANY_ENTRIES = (
+    f"has more than {MAX_ENTRIES:,} entries, such as topics and partitions, or fetches more than "
+    f"{POOL.fetch_partitions:,} partitions; split it"
+)
 
 
 def refuse(request: Request, reason: str) -> None:

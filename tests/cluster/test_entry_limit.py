@@ -42,7 +42,7 @@ def test_two_million_entries_are_refused(broker, name):
     with socket.create_connection((HOST, broker.port), timeout=120) as client:
         client.sendall(len(frame).to_bytes(4) + frame)
         assert client.recv(4) == b""
-    assert re.search(rf"{name} .* has more than 500,000 entries", broker.log_file.read_text())
+    assert re.search(rf"{name} .* has more than 500,000 entries.* 250,000 partitions", broker.log_file.read_text())
     peak_kb = int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{broker.process.pid}/status").read_text())[1])
     assert peak_kb < 300_000
     assert wire.call(broker, MetadataRequest(topics=[]), 9).brokers
