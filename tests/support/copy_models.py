@@ -46,6 +46,9 @@ class ModelLog:
         if not commits:
             del self._visible[-count:]
             self.aborted.append((first, producer, self.end))
+        self.mark(producer, commits)
+
+    def mark(self, producer, commits):
         marker = EndTxnMarker(ControlType.COMMIT if commits else ControlType.ABORT, 0)
         self.batches.append(bytes(build_end_txn_marker(producer, 0, marker, 5, base_offset=self.end)))
         self.end += 1

@@ -88,6 +88,35 @@ def test_damage_gets_no_new_checksum(position):
         committed(FIRST, log.batches[0] + damaged, [], range(6))
 
 
+@pytest.mark.parametrize("seed", sized.seeds(100))
+def test_a_read_of_many_batches_equals_reads_of_single_ones(seed):
+    """Transactions overlap, and other producers write within them."""
+    chance, log, began = random.Random(seed), ModelLog(), {}
+    for _ in range(60):
+        producer = chance.randrange(5)
+        if producer > 2:
+            log.grow(chance) if chance.random() < 0.2 else log.append(chance.randint(1, 3))
+        elif producer in began and chance.random() < 0.3:
+            commits = chance.random() < 0.6
+            log.aborted += [] if commits else [(began[producer], producer + 100, log.end)]
+            del began[producer]
+            log.mark(producer + 100, commits)
+        else:
+            began.setdefault(producer, log.end)
+            log.append(2, producer_id=producer + 100, producer_epoch=0, base_sequence=0, transactional=True)
+    stop = chance.choice([next(iter_entries(each)).last_offset + 1 for each in log.batches[20:]])
+    singles, position = [], 0
+    while position < stop:
+        singles.append(committed(FIRST, *log.fetch(position, 1), range(position, stop))[0])
+        position = singles[-1].position
+    records, aborted = log.fetch(0, 999)
+    found, _ = committed(FIRST, records + log.batches[0][:-1], aborted, range(stop))
+    kept = [each for each in singles if each.last]
+    assert [each.view for each in iter_entries(found.data) if each.record_count] == [each.data for each in kept]
+    assert (found.position, found.last) == (stop, kept[-1].last)
+    assert found.is_cleaned == any(each.is_cleaned for each in singles)
+
+
 def test_markers_wait_for_the_next_records_or_the_closing():
     source, target = ModelSource(a=[log := ModelLog()]), ModelTarget()
     log.transact(2, commits=True)
