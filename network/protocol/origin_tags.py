@@ -32,6 +32,9 @@ class Origin(NamedTuple):
     """Each partition's end offset when the copy was opened to producers. None while it is being filled."""
     complete_ms: int = 0
     """A time at which the copy lacked nothing of its origin, or had not begun."""
+    checked_ends: tuple[int, ...] = ()
+    """While it is being filled, for each partition: 0, or an offset below which only markers and aborted records follow
+    the copy's end. It is empty if all would be 0."""
 
     @property
     def is_filling(self) -> bool:
@@ -50,12 +53,14 @@ class TopicOrigin(Struct):
     origin_id: bytes = uuid()
     ends: list[int] = array(int64, nullable="0+", default=None)
     complete_ms: int = int64()
+    checked_ends: list[int] = array(int64)
 
     @classmethod
     def of(cls, topic: str, origin: Origin | None) -> TopicOrigin:
         if origin is None:
             return cls(topic=topic)
         found = cls(topic=topic, is_copy=True, origin_id=origin.topic_id, complete_ms=origin.complete_ms)
+        found.checked_ends = list(origin.checked_ends)
         if origin.ends is not None:
             found.ends = list(origin.ends)
         return found
@@ -63,7 +68,7 @@ class TopicOrigin(Struct):
     def to_origin(self) -> Origin | None:
         """None for a topic that is no copy."""
         ends = None if self.ends is None else tuple(self.ends)
-        return Origin(self.origin_id, ends, self.complete_ms) if self.is_copy else None
+        return Origin(self.origin_id, ends, self.complete_ms, tuple(self.checked_ends)) if self.is_copy else None
 
 
 class TopicOrigins(Message, flexible=0):

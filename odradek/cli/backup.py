@@ -24,6 +24,7 @@ from odradek.copying.backup.catalog import CATALOG, Catalog, RunEntry, outdated_
 from odradek.copying.backup.checking import BackupCheck
 from odradek.copying.backup.creating import Creation
 from odradek.copying.backup.restoring import Restoration, restored_part
+from odradek.copying.topics import internal_topics
 from odradek.log.remote.store.interface import NotFound, Store, StoreError
 from odradek.log.remote.store.opening import SETTING
 from odradek.network.client.registry_keys import URL
@@ -89,7 +90,7 @@ def create(
     """
     with cluster(bootstrap_server) as client:
         present = client.metadata().topics
-        own = {name for name, each in present.items() if each.internal or name in REGISTRY_TOPICS}
+        own = internal_topics(present)
         if internal := sorted(own.intersection(topics)):
             raise CommandError(f"topic {internal[0]} is internal, and is not backed up as records", exit_code=2)
         names = set(topics or present.keys() - own) - set(excluded)
@@ -101,7 +102,8 @@ def create(
             writing(store, client.clock, SystemChance()) as writer,
             copy_progress("Backing up", client.clock) as on_progress,
         ):
-            entry = Creation(client, registry, store, transfers, writer, warn).run(names, throttle or 0, on_progress)
+            creation = Creation(client, registry, store, transfers, writer, warn, is_partial=bool(topics))
+            entry = creation.run(names, throttle or 0, on_progress)
             outdated = []
             if keep and entry.is_whole:
                 writer.delete_runs(outdated := outdated_runs(writer.catalog.runs, entry.cluster_id, keep))
@@ -152,7 +154,7 @@ def restore(
             reason = f": {entry.failures[name]}" if name in entry.failures else ""
             raise CommandError(f"run {entry.number} has no topic {name}{reason}; choose another run with --run")
         names = {name: new_name or name for name in topics or run.topics}
-        run = restored_part(run, names) if topics else run
+        run = restored_part(run, names, client) if topics else run
         needs_registry = run.subjects and any(run.subjects.highest_ids.values()) and not no_schemas
         registry = _registry("a run with schemas") if needs_registry else None
         note(f"Restoring run {entry.number} of {_time(entry)}.")

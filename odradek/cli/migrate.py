@@ -29,7 +29,8 @@ from odradek.client.errors import CommandError
 from odradek.cluster_file.export import REGISTRY_TOPICS
 from odradek.copying.migration.definitions import Definitions
 from odradek.copying.migration.moving import Migration, open_without_source
-from odradek.copying.migration.topics import TopicChoice, internal_topics
+from odradek.copying.migration.topics import TopicChoice
+from odradek.copying.topics import internal_topics
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.registry_keys import with_client_file
 from odradek.schemas.errors import RegistryError
@@ -207,6 +208,7 @@ def _follow(migration: Migration, definitions: Definitions, clock: Clock) -> lis
             pause(clock, _ROUND_MS)
             migration.copy_records()
         migration.choose()  # a topic fails if another command opens it during a round
+    migration.note_progress()
     return refusals
 
 

@@ -32,11 +32,13 @@ def read_cluster(
     *,
     in_effect: Collection[str] = (),
     warn: Callable[[str], None],
+    on_refusal: Callable[[str], None] | None = None,
 ) -> Declaration:
     """All but the subjects, the internal topics, and the configs that are defaults or throttles.
 
     `topics` limits the topics, and nothing else. The topic configs of `in_effect` are included even if they are
     defaults. Each password is named by a variable. What the login may not read is left out, and `warn` is told.
+    If the brokers refuse the ACLs or the quotas, `on_refusal` gets their name and the reason instead.
     Raises CommandError for one of `topics` that cannot be read, ApiError and OSError.
     """
     site = Site(client)
@@ -49,7 +51,10 @@ def read_cluster(
         except ApiError as error:
             if error.code is not ErrorCode.SECURITY_DISABLED:
                 reason = f"the login needs {right}" if error.code in DENIALS else plain_error(error.code, error.message)
-                warn(f"the {name} are left out: {reason}")
+                if on_refusal is None or name not in ("ACLs", "quotas"):
+                    warn(f"the {name} are left out: {reason}")
+                else:
+                    on_refusal(f"the {name}: {reason}")
         return {}
 
     return Declaration(

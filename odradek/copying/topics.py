@@ -7,6 +7,7 @@ from collections.abc import Mapping
 
 from odradek.client.admin.configs import TOPIC_RESOURCE, alter_configs
 from odradek.client.admin.topics import BROKER_DEFAULT, add_partitions, create_topic
+from odradek.cluster_file.export import REGISTRY_TOPICS
 from odradek.copying.settings import (
     LIMITS,
     POLICY,
@@ -17,10 +18,13 @@ from odradek.copying.settings import (
     settings_of,
 )
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.plurals import counted
 
 _TIMEOUT_MS = 60_000
+_UNFLAGGED = ("__remote_log_metadata", *REGISTRY_TOPICS)
+"""Internal topics that brokers list like any other."""
 # What belongs to one cluster, as MirrorMaker 2 leaves it out (KIP-545); the time of records stays as it is written.
 _NOT_MIRRORED = frozenset(
     {
@@ -38,6 +42,16 @@ _NOT_MIRRORED = frozenset(
 
 class TopicMismatchError(Exception):
     """The target's topic can't take the source's records as they are."""
+
+
+def internal_topics(topics: Mapping[str, TopicMetadata]) -> set[str]:
+    """Return the topics that belong to their cluster or its registry, and are never copied as records."""
+    return {name for name, each in topics.items() if each.internal or name in _UNFLAGGED}
+
+
+def replica_count(topic: TopicMetadata) -> int:
+    """Return the smallest number of replicas, since a partition that is being moved has more than it is meant to."""
+    return min((len(each.replicas) for each in topic.partitions.values()), default=1)
 
 
 def bring_topics(

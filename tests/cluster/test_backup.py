@@ -12,10 +12,13 @@ from confluent_kafka import Consumer, Producer
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 
 import odradek
+from odradek.cluster_file.export import read_cluster
 from odradek.copying.groups import Group, read_groups, set_positions
 from odradek.copying.settings import settings_of
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.timer.clock import SystemClock
+from tests.cluster.test_migrate import SECURED
 from tests.operations.pages import blocks_in, fenced, page_text
 from tests.support import commands, wire
 from tests.support.backups import backup, content, transact
@@ -210,6 +213,62 @@ def test_mistakes(cluster, tmp_path, arguments, code, message):
     servers = cluster.bootstrap_servers if arguments[0] in ("create", "restore") else None
     assert message in backup(servers, *(each.format(place=tmp_path) for each in arguments), code=code).err
     assert list(tmp_path.iterdir()) == []
+
+
+def test_the_metadata_of_kafkas_tiered_storage_is_not_backed_up(cluster, run):
+    for name in ("orders", "__remote_log_metadata"):
+        cluster.create_topic(name)
+    run("create")
+    assert [each["topic"] for each in run("list", "--run", 1, "--output", "json").json] == ["orders"]
+
+
+@pytest.fixture
+def secured(make_cluster):
+    """A cluster with an authorizer and the topic shop.orders, on which all is allowed that has no ACL."""
+    cluster = make_cluster(["odradek"], settings=SECURED)
+    cluster.create_topic("shop.orders")
+    return cluster
+
+
+def change_acls(cluster, words):
+    done = commands.run("acls", *words.split(), "-b", cluster.bootstrap)
+    assert done.code == 0, done
+
+
+def test_a_partial_restore_narrows_the_wider_acls_that_the_cluster_lacks(secured, tmp_path):
+    lost = "--principal User:eve --deny --operation read --topic shop. --pattern prefixed"
+    for each in (lost, "--principal User:* --operation all --topic *"):
+        change_acls(secured, f"add {each}")
+    backup(secured.bootstrap, "create", tmp_path / "place")
+    change_acls(secured, "remove --principal User:eve --topic shop. --pattern prefixed --force")
+    secured.delete_topic("shop.orders")
+    backup(secured.bootstrap, "restore", tmp_path / "place", "--topic", "shop.orders")
+    with secured.client() as client:
+        acls = read_cluster(client, (), warn=pytest.fail).acls
+    assert sorted((it.principal, it.name, it.pattern) for own in acls.values() for it in own) == [
+        ("User:*", "*", "literal"),
+        ("User:eve", "shop.orders", "literal"),
+    ]
+
+
+def test_a_run_of_the_cluster_without_its_acls_is_not_whole(secured, tmp_path):
+    place = tmp_path / "place"
+    backup(secured.bootstrap, "create", place)
+    change_acls(secured, "add --principal User:other --operation all --cluster")
+    assert "lacks the ACLs: the login needs" in backup(secured.bootstrap, "create", place, "--keep", 1, code=1).err
+    assert [each["whole"] for each in backup(None, "list", place, "--output", "json").json] == [True, False]
+    assert "ACLs are left out" in backup(secured.bootstrap, "create", tmp_path / "own", "--topic", "shop.orders").err
+
+
+def test_a_run_is_not_whole_while_groups_have_no_coordinator(make_cluster, tmp_path):
+    settings = {"offsets.topic.replication.factor": "1", "offsets.topic.num.partitions": "2"}
+    cluster = make_cluster(["odradek"] * 2, settings=settings)
+    topic = cluster.create_topic(assignment=[[0]])
+    with cluster.client() as client:
+        set_positions(client, Group("billing", False), {(topic, 0): (0, "")})
+    cluster.brokers[1].stop()
+    eventually(lambda: len(wire.call(cluster.brokers[0], MetadataRequest(topics=[]), 9).brokers) == 1)
+    assert "__consumer_offsets has no leader" in backup(cluster.bootstrap, "create", tmp_path / "place", code=1).err
 
 
 class Operator:

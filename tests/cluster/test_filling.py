@@ -145,7 +145,8 @@ def test_marking_and_filling_need_alter_and_any_reader_learns_the_origin(make_cl
     )
     topic, (broker,) = cluster.create_topic(configs={"cleanup.policy": "compact"}), cluster.brokers
     rights = {"127.0.1.1": Operation.ALTER, "127.0.1.2": Operation.WRITE, "127.0.1.3": Operation.READ}
-    cluster.create_acls(*(creation(topic, "User:*", host=host, operation=it) for host, it in rights.items()))
+    grants = [*rights.items(), ("127.0.1.5", Operation.ALTER), ("127.0.1.5", Operation.ALTER_CONFIGS)]
+    cluster.create_acls(*(creation(topic, "User:*", host=host, operation=it) for host, it in grants))
     mark = tags_of(TopicOrigins(topics=[TopicOrigin.of(topic, Origin(ORIGIN_ID))]))
 
     def codes(host):
@@ -163,7 +164,8 @@ def test_marking_and_filling_need_alter_and_any_reader_learns_the_origin(make_cl
         ]
 
     denied = E.TOPIC_AUTHORIZATION_FAILED
-    assert codes("127.0.1.1") == [E.NONE] * 3 + [Origin(ORIGIN_ID)]
+    assert codes("127.0.1.1") == [E.NONE, E.NONE, denied, Origin(ORIGIN_ID)]
+    assert codes("127.0.1.5") == [E.NONE] * 3 + [Origin(ORIGIN_ID)]
     assert codes("127.0.1.2") == codes("127.0.1.3") == [denied] * 3 + [Origin(ORIGIN_ID)]
     assert codes("127.0.1.4") == [denied] * 4
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+from unittest.mock import Mock
 
 import pytest
 from confluent_kafka import Consumer
@@ -216,6 +217,24 @@ def test_a_topic_fails_alone(move):
     )
     with move.new.client() as client:
         assert settings_of(client, taken).own == {"retention.ms": "9999999"}
+
+
+@pytest.mark.parametrize("is_followed", [False, True])
+def test_retention_that_passes_only_a_last_marker_overtakes_nothing(move, monkeypatch, is_followed):
+    topic = move.topic()
+    producer = transactional_producer(move.old.bootstrap, topic)
+    producer.begin_transaction()
+    producer.produce(topic, b"v", b"k")
+    producer.commit_transaction(TIMEOUT_S)
+    wire.wait_for_end(move.old.brokers[0], topic, 12)
+    with monkeypatch.context() as patch:
+        patch.setattr("odradek.cli.migrate.pause", Mock(side_effect=KeyboardInterrupt))
+        move.ok("--topic", topic, *(() if is_followed else ("--once",)))
+    assert move.end(topic) == 11
+    assert run("delete-records", f"{topic}:0:12", "-b", move.old.bootstrap).code == 0
+    move.write(topic, 1)
+    move.ok("--topic", topic, "--finish")
+    assert (wire.list_offset(move.new.brokers[0], topic, -2).offset, move.end(topic)) == (12, 13)
 
 
 def test_copies_are_opened_after_the_loss_of_the_source(move):

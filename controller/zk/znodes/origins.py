@@ -69,5 +69,7 @@ def _path(topic: str) -> str:
 def _decode(data: bytes | None, version: int) -> OriginZnode:
     value = parse_object(data) or {}
     ends = None if value["ends"] is None else tuple(checked_ints(value["ends"], "ends"))
-    origin = Origin(bytes.fromhex(value["topic_id"]), ends, checked_int(value["complete_ms"], "complete_ms"))
+    complete_ms = checked_int(value["complete_ms"], "complete_ms")
+    checked_ends = tuple(checked_ints(value["checked_ends"], "checked_ends"))
+    origin = Origin(bytes.fromhex(value["topic_id"]), ends, complete_ms, checked_ends)
     return OriginZnode(origin, bytes.fromhex(value["copy_id"]), version)

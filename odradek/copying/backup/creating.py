@@ -21,6 +21,7 @@ from odradek.copying.groups import UNDESCRIBED, read_groups
 from odradek.copying.markers import read_write_markers
 from odradek.copying.settings import read_settings
 from odradek.copying.subjects import read_subjects
+from odradek.copying.topics import replica_count
 from odradek.log.remote.store.interface import Store
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.schemas.registry.admin import RegistryAdmin
@@ -36,6 +37,8 @@ class Creation:
     transfers: Executor
     writer: CatalogWriter
     warn: Callable[[str], None]
+    is_partial: bool = False
+    """Whether the user has named the topics. The run is then whole even without the cluster's ACLs and quotas."""
 
     def run(
         self, names: Collection[str], bytes_per_second: int, on_progress: Callable[[CopyProgress], None]
@@ -70,9 +73,10 @@ class Creation:
         topics, failures = self._finished_topics(copier, known, created_ms)
         if failures:
             self.writer.save_progress(known)
+        declaration = read_cluster(client, topics, warn=self.warn, on_refusal=None if self.is_partial else lacks.append)
         run = SavedRun(
             topics,
-            to_text(read_cluster(client, topics, warn=self.warn)),
+            to_text(declaration),
             {
                 group: kept
                 for group, positions in groups.items()
@@ -107,7 +111,5 @@ class Creation:
             saved = known.topics[name]
             for partition, end in zip(saved.partitions, copier.topics[name].ends, strict=True):
                 partition.end, partition.complete_ms = max(end, partition.end), max(created_ms, partition.began_ms)
-            # A partition that is being moved has more replicas than it is meant to.
-            factor = min((len(each.replicas) for each in placed[name].partitions.values()), default=1)
-            topics[name] = replace(saved, replication_factor=factor, settings=settings[name])
+            topics[name] = replace(saved, replication_factor=replica_count(placed[name]), settings=settings[name])
         return topics, failures

@@ -10,15 +10,14 @@ from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import Executor
 from dataclasses import dataclass, replace
 
-from odradek.client.admin.acls import LITERAL
 from odradek.client.admin.origins import Origin, read_origins
 from odradek.client.groups.view import view
 from odradek.client.placement.machines import machine_count
 from odradek.cluster_file.additions import add_missing
 from odradek.cluster_file.export import read_cluster
-from odradek.cluster_file.model import Declaration
 from odradek.cluster_file.reading import parse_text
 from odradek.cluster_file.writing import to_text
+from odradek.copying.acls import acls_for
 from odradek.copying.backup.files_source import FilesSource
 from odradek.copying.backup.runs import SavedRun
 from odradek.copying.copier.cluster_target import ClusterTarget
@@ -37,7 +36,7 @@ from odradek.copying.settings import (
     read_settings,
 )
 from odradek.copying.subjects import import_subjects
-from odradek.copying.topics import create_copy
+from odradek.copying.topics import create_copy, replica_count
 from odradek.log.remote.store.interface import Store
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.schemas.registry.admin import RegistryAdmin
@@ -45,18 +44,13 @@ from odradek.schemas.registry.admin import RegistryAdmin
 _EXPORT = "the run's export"
 
 
-def restored_part(run: SavedRun, names: Mapping[str, str]) -> SavedRun:
+def restored_part(run: SavedRun, names: Mapping[str, str], target: ClusterClient) -> SavedRun:
     """What belongs to these topics alone. `names` has their new names, and a renamed one gets only its schemas."""
     same = {name for name, new in names.items() if name == new}
-    acls = {
-        principal: kept
-        for principal, rules in parse_text(run.cluster, _EXPORT).only_topics(same).acls.items()
-        if (kept := frozenset(each for each in rules if each.name in same and each.pattern == LITERAL))
-    }
     subjects = run.subjects and run.subjects.of_topics(names)
     return SavedRun(
         {name: run.topics[name] for name in names},
-        to_text(Declaration(acls=acls)),
+        to_text(acls_for(parse_text(run.cluster, _EXPORT), same, target)),
         run.groups if same else {},
         run.markers if same else [],
         subjects if subjects and subjects.versions else None,
@@ -135,9 +129,8 @@ class Restoration:
         accepted = {name: tails for name, tails in prepared.items() if not isinstance(tails, TopicFailure)}
         empty = {name for name, tails in accepted.items() if all(each.start == each.end for each in tails)}
         # What counts for a copy's tombstones is the time of the run that it is made from, and not today's.
-        target.note_complete(
-            (each for each in topics if each.name in empty), max((it.retaken_ms for it in topics), default=0)
-        )
+        run_ms = max((each.retaken_ms for each in topics), default=0)
+        target.note_progress({it.name: Origin(it.topic_id, None, run_ms) for it in topics if it.name in empty})
         return failures
 
     def _create(self, topic: SourceTopic) -> None:
@@ -157,7 +150,7 @@ class Restoration:
         placed = self.client.metadata(present).topics
         failures = {here[name]: str(error) for name, error in refused.items()}
         for name, settings in present.items():
-            replicas = min((len(each.replicas) for each in placed[name].partitions.values()), default=1)
+            replicas = replica_count(placed[name])
             wanted, withheld = self._settings_for(here[name], settings, replicas)
             for key, reason in apply_settings(self.client, name, wanted).items():
                 if key in (POLICY, *LIMITS):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from itertools import chain, repeat
 
 from odradek.client.admin.origins import Origin, read_origins, require_filling, write_origins
 from odradek.client.admin.topics import described_topics
@@ -83,7 +84,7 @@ class ClusterTarget:
         return {
             topic.name: TopicFailure(topic.name, reasons[name])
             if name in reasons
-            else [each._replace(complete_ms=origins[name].complete_ms) for each in found[name]]
+            else _with_progress(found[name], origins[name])
             for name, topic in wanted.items()
         }
 
@@ -122,9 +123,9 @@ class ClusterTarget:
         self._failures += self._appender.flush()
         return self._take_failures()
 
-    def note_complete(self, topics: Iterable[SourceTopic], complete_ms: int) -> None:
-        """Store that these copies have all that their sources had at this time. A refusal leaves the earlier time."""
-        write_origins(self._client, {self._name(it.name): Origin(it.topic_id, None, complete_ms) for it in topics})
+    def note_progress(self, origins: Mapping[str, Origin]) -> None:
+        """Store how far these copies have got, for `prepare` to return. A refusal leaves what was stored before."""
+        write_origins(self._client, {self._name(name): origin for name, origin in origins.items()})
 
     def open(self, topics: Iterable[SourceTopic]) -> list[TopicFailure]:
         """Open these topics to producers, at the ends that they have here. Returns those that stay closed."""
@@ -214,6 +215,12 @@ class ClusterTarget:
                     raise CommandError(f"broker {broker} of the target still lists the deleted topic {name}")
                 pause(self._clock, client.retry_backoff_ms)
         client.forget_topics([name])
+
+
+def _with_progress(found: Sequence[Tail], origin: Origin) -> list[Tail]:
+    """Return the tails of a topic's partitions, with what `note_progress` has stored."""
+    checked = zip(found, chain(origin.checked_ends, repeat(0)), strict=False)
+    return [tail._replace(complete_ms=origin.complete_ms, checked_end=end) for tail, end in checked]
 
 
 def _delete_records(

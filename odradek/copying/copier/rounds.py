@@ -89,6 +89,11 @@ class Copier:
         """The target's ends. They are durable between rounds."""
         return {partition: cursor.end for partition, cursor in self._cursors.items()}
 
+    def checked_ends(self, name: str) -> tuple[int, ...]:
+        """Return a topic's `Origin.checked_ends`. They are valid between rounds."""
+        found = tuple(it.position if it.position > it.end else 0 for _, it, _, _ in self._partitions([name]))
+        return found if any(found) else ()
+
     def lag(self) -> int:
         """How many offsets are left to read, up to the source's ends in `topics`."""
         return sum(map(len, self._unread(self.topics).values()))

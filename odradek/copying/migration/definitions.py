@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
-from odradek.client.admin.acls import LITERAL, AclRule
 from odradek.cluster_file.additions import add_missing
 from odradek.cluster_file.export import read_cluster
-from odradek.cluster_file.model import Declaration
+from odradek.copying.acls import acls_for
 from odradek.copying.subjects import Subjects, import_subjects, read_subjects
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.schemas.registry.admin import RegistryAdmin
@@ -32,7 +31,7 @@ class Definitions:
     def bring(self, topics: Collection[str]) -> list[str]:
         """Bring what belongs to the cluster, or to these topics. Returns a line for each change."""
         declared = read_cluster(self.source, (), warn=self.warn)
-        wanted = _acls_for(declared, topics) if self.is_partial else declared
+        wanted = acls_for(declared, topics, self.target) if self.is_partial else declared
         done = [str(each) for each in add_missing(self.target, wanted, warn=self.warn)]
         if self.registries is not None:
             subjects = read_subjects(self.registries[0])
@@ -51,13 +50,3 @@ class Definitions:
         if self.is_partial:
             found.append("quotas, and ACLs on anything but these topics: a run without --topic brings them")
         return found
-
-
-def _acls_for(declared: Declaration, topics: Collection[str]) -> Declaration:
-    """Return the ACLs that apply to these topics, with prefixes and wildcards narrowed to them."""
-    acls: dict[str, frozenset[AclRule]] = {}
-    for topic in topics:
-        for principal, rules in declared.only_topics([topic]).acls.items():
-            narrowed = {each._replace(name=topic, pattern=LITERAL) for each in rules}
-            acls[principal] = acls.get(principal, frozenset()) | narrowed
-    return Declaration(acls=acls)

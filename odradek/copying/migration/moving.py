@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 
-from odradek.client.admin.origins import require_filling, write_origins
+from odradek.client.admin.origins import Origin, require_filling, write_origins
 from odradek.client.admin.topics import described_topics
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
@@ -21,7 +21,8 @@ from odradek.copying.markers import commit_write_markers, read_write_markers
 from odradek.copying.migration.definitions import Definitions
 from odradek.copying.migration.positions import PositionFollower, spanning_groups, within
 from odradek.copying.migration.quiet import SourceState, signs_of_use
-from odradek.copying.migration.topics import MigrationTarget, TopicChoice, copies_on, internal_topics
+from odradek.copying.migration.topics import MigrationTarget, TopicChoice, copies_on
+from odradek.copying.topics import internal_topics
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
@@ -68,7 +69,8 @@ class Migration:
         self._groups: set[Group] = set()
         self._listed: dict[str, TopicMetadata] = {}
         self._chosen: set[str] = set()
-        self._complete_ms = 0
+        self._progress: dict[str, Origin] = {}
+        """As of the last round that has ended."""
         self.opened: set[str] = set()
 
     @property
@@ -112,13 +114,26 @@ class Migration:
         """Copy the committed records that the source has now."""
         began_ms = self._target.clock.wall_ms()
         self._copier.catch_up()
-        self._complete_ms = began_ms
+        self._progress = {
+            name: Origin(topic.topic_id, None, began_ms, checked_ends)
+            for name, topic in self._copier.topics.items()
+            if (checked_ends := self._copier.checked_ends(name)) or topic.is_compacted
+        }
 
     def note_progress(self) -> None:
-        """Store when the compacted copies were last complete, so that a later run need not take them afresh."""
-        compacted = [each for each in self._copier.topics.values() if each.is_compacted]
-        filling = copies_on(self._target, [each.name for each in compacted])
-        self._copies.note_complete([each for each in compacted if each.name in filling], self._complete_ms)
+        """Store what a later run cannot see in the copies.
+
+        It then neither takes a compacted topic afresh without need, nor takes a deleted marker for a lost record.
+        """
+        topics = self._copier.topics
+        stored = copies_on(self._target, self._progress.keys() & topics.keys())
+        self._copies.note_progress(
+            {
+                name: self._progress[name]
+                for name, origin in stored.items()
+                if topics[name].is_compacted or origin.checked_ends != self._progress[name].checked_ends
+            }
+        )
 
     def bring_positions(self) -> list[str]:
         """Bring the positions of the groups, as far as the records are copied. Returns what the target refuses."""
@@ -195,7 +210,9 @@ def open_without_source(target: ClusterClient, choice: TopicChoice) -> tuple[set
     copies = copies_on(target, choice.among(listed))
     partitions = {name: _partitions(listed[name]) for name, each in copies.items() if each.is_filling}
     found = tails(target, [each for own in partitions.values() for each in own])
-    opened = {name: copies[name]._replace(ends=tuple(found[it].end for it in own)) for name, own in partitions.items()}
+    opened = {
+        name: Origin(copies[name].topic_id, tuple(found[each].end for each in own)) for name, own in partitions.items()
+    }
     failures = {name: describe(each.code, each.message) for name, each in write_origins(target, opened).items()}
     failures |= dict.fromkeys(choice.named - choice.excluded - copies.keys(), "the target has no copy of it")
     return copies.keys() - failures.keys(), failures

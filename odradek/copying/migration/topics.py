@@ -7,16 +7,12 @@ from typing import NamedTuple
 
 from odradek.client.admin.origins import Origin, read_origins
 from odradek.client.placement.machines import machine_count
-from odradek.cluster_file.export import REGISTRY_TOPICS
 from odradek.copying.copier.cluster_target import ClusterTarget
 from odradek.copying.copier.sides import SourceTopic, Tail, TopicFailure
 from odradek.copying.settings import LIMITS, POLICY, apply_settings, for_copy, read_settings
-from odradek.copying.topics import create_copy
+from odradek.copying.topics import create_copy, internal_topics, replica_count
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
-
-_UNFLAGGED = ("__remote_log_metadata", *REGISTRY_TOPICS)
-"""Internal topics that brokers list like any other."""
 
 
 class TopicChoice(NamedTuple):
@@ -28,11 +24,6 @@ class TopicChoice(NamedTuple):
     def among(self, topics: Mapping[str, TopicMetadata]) -> set[str]:
         """Return the chosen names. One that is named counts even if the cluster does not list it."""
         return set(self.named or topics) - self.excluded - internal_topics(topics)
-
-
-def internal_topics(topics: Mapping[str, TopicMetadata]) -> set[str]:
-    """Return the topics that belong to their cluster or its registry, and are never copied as records."""
-    return {name for name, each in topics.items() if each.internal or name in _UNFLAGGED}
 
 
 def copies_on(target: ClusterClient, names: Collection[str]) -> dict[str, Origin]:
@@ -66,7 +57,7 @@ class MigrationTarget(ClusterTarget):
         reasons = {name: f"the source refuses the {error}" for name, error in unread.items()}
         reasons |= {name: f"the target refuses the {error}" for name, error in denied.items()}
         for name, own in ours.items():
-            replicas = _replication_factor(self._target.topic(name))
+            replicas = replica_count(self._target.topic(name))
             wanted, left_out = for_copy(theirs[name], own.in_effect, None, replicas, 0)
             changed = {key: value for key, value in wanted.items() if own.own.get(key) != value}
             for key, reason in (left_out | apply_settings(self._target, name, changed)).items():
@@ -77,10 +68,5 @@ class MigrationTarget(ClusterTarget):
         return [TopicFailure(*each) for each in reasons.items()]
 
     def _create_like(self, topic: SourceTopic) -> None:
-        factor = self._factor or min(_replication_factor(self._source.topic(topic.name)), self._machines)
+        factor = self._factor or min(replica_count(self._source.topic(topic.name)), self._machines)
         create_copy(self._target, topic.name, len(topic.ends), factor, {})
-
-
-def _replication_factor(topic: TopicMetadata) -> int:
-    """Return the smallest number of replicas, since a partition that is being moved has more than it is meant to."""
-    return min(len(each.replicas) for each in topic.partitions.values())
