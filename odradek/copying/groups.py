@@ -18,6 +18,7 @@ from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 FAILURES = (ApiError, OSError, CommandError)
 UNDESCRIBED = "the positions of groups that this login may not describe, if there are any"
 _TIMEOUT_MS = 15_000
+_OFFSETS = "__consumer_offsets"
 
 
 class Group(NamedTuple):
@@ -52,6 +53,8 @@ def read_groups(client: ClusterClient, known: Iterable[Group] = ()) -> tuple[dic
     The ``known`` groups are asked for by name, because no broker lists a group whose coordinator is down.
     """
     groups, lacks = list_groups(client)
+    if any(each.leader < 0 for each in client.metadata([_OFFSETS]).topics[_OFFSETS].partitions.values()):
+        lacks.append(f"some groups, because a partition of {_OFFSETS} has no leader")
     found = {}
     for group in sorted(groups.union(known)):
         try:

@@ -16,7 +16,6 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.group_offsets import fetch_offsets
 from odradek.network.protocol.api import ApiKey
 
-_OFFSETS = "__consumer_offsets"
 _READ_COMMITTED = 1
 _STABLE_OFFSETS_VERSION = 7
 
@@ -38,8 +37,6 @@ class SourceState(NamedTuple):
         partitions = {TopicPartition(name, number) for name, each in listed.items() for number in each.partitions}
         ends = list_offsets(source, partitions, LATEST)
         lacks += [f"the end of {each}" for each in sorted(partitions - ends.keys())]
-        if any(each.leader < 0 for each in source.metadata([_OFFSETS]).topics[_OFFSETS].partitions.values()):
-            lacks.append(f"all groups, because a partition of {_OFFSETS} has no leader")
         return cls(ends, within(groups, topics), [each for each in lacks if each != UNDESCRIBED])
 
 
