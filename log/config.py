@@ -96,9 +96,10 @@ class LogConfig:
         derive("shares_writes", most_entries * _TIME_INDEX_ENTRY_BYTES <= self.segment_index_bytes)
 
     def keeping_remote_records(self) -> LogConfig:
-        """For a log that has records only in the store: it stays tiered, without uploads.
+        """Return this config as tiered, without uploads unless it was tiered already.
 
-        The configs may have gone back, as when ZooKeeper is restored from a backup. Only the store can tell.
+        This is for a log that has records only in the store. The configs may have gone back, as when ZooKeeper is
+        restored from a backup. Only the store can tell.
         """
         if self.remote_storage_enable:
             return self

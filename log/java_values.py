@@ -16,19 +16,19 @@ _PLAIN = (1e-3, 1e7)
 
 
 def trim(text: str) -> str:
-    """Without the control characters and spaces at both ends."""
+    """Strip control characters and spaces from both ends."""
     return text.strip(_BLANKS)
 
 
 def parse_integer(text: str) -> int:
-    """Raises ValueError for what Python alone takes, too, such as `1_000`."""
+    """Parse an integer as Java does. Raises ValueError for what Python alone takes, too, such as `1_000`."""
     if not _INTEGER.fullmatch(text):
         raise ValueError(f"{text!r} is not an integer")
     return int(text)
 
 
 def parse_double(text: str) -> float:
-    """Raises ValueError. Numbers beyond the range are infinite or zero."""
+    """Parse a double as Java does, or raise ValueError. Numbers beyond the range are infinite or zero."""
     unsigned = text.lstrip("+-") if len(text) > 1 and text[1:2] not in "+-" else text
     if unsigned in _NAMED:
         return -_NAMED[unsigned] if text.startswith("-") else _NAMED[unsigned]
@@ -44,7 +44,7 @@ def parse_double(text: str) -> float:
 
 
 def double_text(value: float) -> str:
-    """`0.5`, `1.0E7`, `1.7976931348623157E308`, `NaN`, `-Infinity`."""
+    """Write a double as Java does: `0.5`, `1.0E7`, `1.7976931348623157E308`, `NaN`, `-Infinity`."""
     if math.isnan(value):
         return "NaN"
     if math.isinf(value):

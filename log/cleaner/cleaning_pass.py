@@ -29,7 +29,7 @@ Run = Callable[[CleaningPlan, Progress, Replace], tuple[int, CleanerStats]]
 
 
 def run_here(plan: CleaningPlan, progress: Progress, replace: Replace) -> tuple[int, CleanerStats]:
-    """Both passes in this thread."""
+    """Run both passes of a cleaning in this thread."""
     return CleaningPasses(plan, progress).run(replace)
 
 
@@ -59,7 +59,7 @@ class Cleaner:
         self._run = run
 
     def clean(self, target: LogToClean, now_ms: int) -> tuple[int, CleanerStats]:
-        """(the offset up to which the log is clean now, statistics).
+        """Clean one log, and return the offset up to which it is clean now, with the statistics.
 
         Raises LogCleaningAbortedError, CorruptRecordError, OSError; what has not been swapped is then as before.
         """

@@ -24,7 +24,10 @@ from odradek.log.partition.partition_log import PartitionLog
 
 
 class Removals(NamedTuple):
-    """Of tombstones and transaction markers. A replica that ends before one that is gone would keep what it deleted."""
+    """How far compaction has removed tombstones and transaction markers.
+
+    A replica that ends before one that is gone would keep the records that it deleted.
+    """
 
     removed_below: int = 0
     """The offset after the last that has been removed."""
@@ -40,7 +43,7 @@ class Removals(NamedTuple):
 
 
 def removals_of(log: PartitionLog, cleaned: int, *, reads: bool = False) -> Removals:
-    """See `compacted_below` for the arguments."""
+    """Return the log's stored `Removals`, or an estimate if it has none. See `compacted_below` for the arguments."""
     if (stored := _stored_removals(log)) is not None:
         return stored
     may_be_compacted = log.config.compact or cleaned > log.log_start_offset
@@ -48,7 +51,10 @@ def removals_of(log: PartitionLog, cleaned: int, *, reads: bool = False) -> Remo
 
 
 def change_removals(log: PartitionLog, found: Removals, change: Callable[[Removals], Removals]) -> None:
-    """Durably. `found` is from `removals_of`, and stands for a record that does not exist yet."""
+    """Apply `change` to the log's `Removals`, and store the result durably.
+
+    `found` is from `removals_of`, and stands for a record that does not exist yet.
+    """
     with log.io("recording removed tombstones"), log.files_lock:
         stored = _stored_removals(log)
         changed = change(found if stored is None else stored)

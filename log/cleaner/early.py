@@ -22,7 +22,10 @@ _PARTS_OF_RESERVE: Final = 64
 
 
 class EarlyCompaction:
-    """Lock-free: `_scheduled` gets single operations, and a look may be repeated."""
+    """Rolls and compacts the coordinators' logs in full directories.
+
+    Lock-free: `_scheduled` gets single operations, and a look may be repeated.
+    """
 
     def __init__(self, logs: Callable[[], Iterable[PartitionLog]], env: LogEnvironment, cleaner: LogCleaner) -> None:
         self._logs = logs
@@ -31,7 +34,7 @@ class EarlyCompaction:
         self._scheduled: set[str] = set()
 
     def look_soon(self) -> None:
-        """Call it again and again while a directory is full. It does not wait."""
+        """Schedule a look at each full directory, without waiting. Call it repeatedly while a directory is full."""
         for path in self._env.disks.reserves.full():
             if path not in self._scheduled:
                 self._scheduled.add(path)
@@ -55,7 +58,10 @@ class EarlyCompaction:
         return sum(each.size for each in log.local.segments.between(position, log.log_end_offset))
 
     def _advance(self, log: PartitionLog) -> None:
-        """A log rolls again only when its closed segments are compacted, which an open transaction can delay."""
+        """Roll the log, and ask the cleaner for it if it is compacted and has something to clean.
+
+        A log rolls again only when its closed segments are compacted, which an open transaction can delay.
+        """
         manager, now_ms = self._cleaner.manager, self._env.clock.wall_ms()
         if not log.config.compact:  # the share coordinator deletes obsolete records, which frees only closed segments
             log.roll()

@@ -41,7 +41,7 @@ class Positions(OffsetCheckpoint):
     _read_at: tuple[int, int, int] | None = None
 
     def current(self) -> Mapping[TopicPartition, int]:
-        """Raises `StorageError`."""
+        """Return the cleaner's position for each partition. Raises `StorageError`."""
         if (stamp := self._stamp()) is None or stamp != self._read_at:
             self._offsets, self._read_at = self.read_intact(), stamp
         return self._offsets
@@ -148,14 +148,14 @@ class CleanerManager:
                 self._on_io_error(log_dir, str(error))
 
     def maybe_truncate_position(self, log_dir: str, tp: TopicPartition, offset: int) -> None:
-        """A truncation to a segment that begins at `offset`: nothing above it is clean any more."""
+        """Lower the stored position to `offset`, after a truncation to a segment that begins there."""
         with self._positions_of(log_dir):
             position = self._stored(log_dir).get(tp)
             if position is not None and position > offset:
                 self.update_position(log_dir, tp, offset)
 
     def move_position(self, tp: TopicPartition, source: str, target: str) -> None:
-        """A log has moved between directories."""
+        """Move a log's position, and its mark as uncleanable, to the directory to which the log has moved."""
         position = self.positions(source).get(tp)
         self.update_position(source, tp, None)
         self.update_position(target, tp, position)
@@ -165,7 +165,7 @@ class CleanerManager:
                 self._uncleanable.setdefault(target, set()).add(tp)
 
     def forget_directory(self, log_dir: str) -> None:
-        """A log directory has gone offline."""
+        """Drop the checkpoint and the uncleanable partitions of a log directory that has gone offline."""
         with self._changed:
             self._checkpoints.pop(log_dir, None)
             self._uncleanable.pop(log_dir, None)
@@ -243,12 +243,12 @@ class CleanerManager:
             self.resume(tp)
 
     def mark_uncleanable(self, log: PartitionLog) -> None:
-        """An unexpected failure: the log is left alone until the next start."""
+        """Exclude a log from cleaning until the next start, after an unexpected failure."""
         with self._changed:
             self._uncleanable.setdefault(log.parent_dir, set()).add(log.topic_partition)
 
     def forget(self, log: PartitionLog) -> None:
-        """A log is gone for good: another one of its name may be cleaned, and what is counted are logs that exist."""
+        """Drop a log's mark as uncleanable, so that the next log of its name is cleaned, and the count is right."""
         with self._changed:
             self._uncleanable.get(log.parent_dir, set()).discard(log.topic_partition)
 
@@ -261,7 +261,7 @@ class CleanerManager:
         return len(self._uncleanable.get(log_dir, ()))
 
     def uncleanable_bytes(self, log_dir: str) -> int:
-        """The bytes of their dirty parts."""
+        """The size of the dirty parts of a directory's uncleanable logs."""
         tps = self._uncleanable.get(log_dir)
         if not tps or any(log.env.disks[log_dir].admit(Use.BACKGROUND) is not GO for log in islice(self._logs(), 1)):
             return 0
@@ -328,7 +328,7 @@ class CleanerManager:
         return found
 
     def done_cleaning(self, log: PartitionLog, end_offset: int | None) -> None:
-        """The cleaning has ended; `end_offset` is stored as the position unless it was cancelled or failed (None)."""
+        """End a cleaning, and store `end_offset` as the position unless it was cancelled or failed (None)."""
         tp = log.topic_partition
         try:
             if end_offset is not None and self.state_of(tp) == IN_PROGRESS:
@@ -365,5 +365,5 @@ class CleanerManager:
 
 
 def _is_compacted(log: PartitionLog) -> bool:
-    """And in a directory that responds."""
+    """Whether the log is to be compacted, is online, and lies in a directory that responds."""
     return log.config.compact and not log.offline and log.env.disks[log.parent_dir].admit(Use.BACKGROUND) is not REFUSE

@@ -123,5 +123,8 @@ def _untouched(size: int, memory: int) -> mmap.mmap:
 
 
 def _nameless_file(directory: str) -> IO[bytes]:
-    """Outside Linux it has a name for a moment. After a crash, the start removes files with this suffix."""
+    """Open a temporary file without a name in the directory.
+
+    Outside Linux it has a name for a moment. After a crash, the start removes files with this suffix.
+    """
     return tempfile.TemporaryFile(buffering=0, suffix=DELETED_SUFFIX, dir=directory)

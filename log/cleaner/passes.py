@@ -58,7 +58,7 @@ def read_segment(
 
 
 class CleaningPasses:
-    """Does what a plan says. A scan is the unit of work between two calls of `progress`."""
+    """Builds the offset map of a plan, and then rewrites its segments. `progress` is called once for each scan."""
 
     def __init__(self, plan: CleaningPlan, progress: Progress) -> None:
         self._plan = plan
@@ -69,7 +69,7 @@ class CleaningPasses:
         self.stats = CleanerStats(started_ms=plan.now_ms)
 
     def run(self, replace: Replace) -> tuple[int, CleanerStats]:
-        """(the offset up to which the log is clean now, statistics).
+        """Run both passes, and return the offset up to which the log is clean now, with the statistics.
 
         Raises what `progress` and `replace` raise, CorruptRecordError, SegmentOffsetOverflowError, OSError; files that
         were not handed to `replace` are gone then.

@@ -34,9 +34,10 @@ _ERRORS = (CorruptIndexError, CorruptRecordError, OSError, SegmentOffsetOverflow
 
 
 class CleaningProcess(Helper):
-    """Started by the first cleaning; `close` ends it, and a cleaning after that starts another.
+    """A helper process that runs the passes of cleanings.
 
-    It asks whether to go on after 300 ms worth of `rate`, in bytes a second, or sooner.
+    The first cleaning starts it. `close` ends it, and a cleaning after that starts another. It asks whether to go on
+    after 300 ms worth of `rate`, in bytes a second, or sooner.
     """
 
     def __init__(self, rate: float = float("inf")) -> None:
@@ -44,7 +45,7 @@ class CleaningProcess(Helper):
         self._report_bytes = max(1, int(min(_REPORT_BYTES, 0.3 * rate)))
 
     def run(self, plan: CleaningPlan, progress: Progress, replace: Replace) -> tuple[int, CleanerStats]:
-        """What `CleaningPasses.run` does. Raises HelperError too, with no `.cleaned` files left."""
+        """Run `CleaningPasses.run` in the process. Raises HelperError too, with no `.cleaned` files left."""
         try:
             if self.pid is None:
                 self.start()
@@ -76,7 +77,7 @@ def _error(number: int | None, arguments: list[Any], trace: str) -> Exception:
 
 
 def _described(error: Exception) -> tuple[int | None, Sequence[Any], str]:
-    """The arguments of `_error`."""
+    """Describe an exception as plain data, from which `_error` makes it again."""
     trace = "".join(traceback.format_exception(error))
     for number, kind in enumerate(_ERRORS):
         if isinstance(error, kind):

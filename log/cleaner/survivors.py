@@ -97,7 +97,10 @@ class RetentionRules:
                 yield index, remains
 
     def _clean_batch(self, batch: RecordBatch, found: Scan, start: int, flags: bytearray) -> bytes | memoryview | None:
-        """`flags` is 0 for the superseded ones of its records, which begin at index `start` of the scan."""
+        """Return what is left of a batch, or None.
+
+        `flags` is 0 for the superseded ones of its records, which begin at index `start` of the scan.
+        """
         if is_gap(batch):  # only the last one leads readers on, and no two may come to lie side by side
             return batch.view if batch.last_offset >= self.offsets.latest_offset else None
         outlived = False

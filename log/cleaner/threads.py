@@ -239,7 +239,7 @@ class LogCleaner:
         return self._cleaner(run_here, check_space).clean(target, now)
 
     def _end_process(self, number: int) -> None:
-        """Memory of the process, and of its offset map, is for the time of its work."""
+        """End a thread's helper process, which frees its memory and that of its offset map."""
         process = self._processes.pop(number, None)
         if process is not None:
             process.close()

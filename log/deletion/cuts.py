@@ -115,7 +115,10 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False, is_commi
 
 
 def _has_damage_below(log: PartitionLog, segment: LogSegment, offset: int) -> bool:
-    """Checks the segment if it is damaged, or if the search for `offset` fails."""
+    """Whether the segment has damage below `offset`.
+
+    It is checked if it has damage, or the search for `offset` fails.
+    """
     base = segment.base_offset
     with suppress(CorruptRecordError, CorruptIndexError):
         segment.position_of(offset)
@@ -255,7 +258,7 @@ def _sync_end(log: PartitionLog) -> None:
 
 
 def sync_start(log: PartitionLog, log_start_offset: int) -> None:
-    """Under `files_lock`: make durable the directory, its topic id, and that the log begins at `log_start_offset`."""
+    """Make durable the directory, its topic id, and that the log begins at `log_start_offset`. Hold `files_lock`."""
     log.maybe_flush_metadata_file()
     write_start(log.directory, log_start_offset)
     fsync_directory(log.directory)

@@ -28,7 +28,10 @@ def has_held_segment(log: LogBase, above: int = -1) -> bool:
 
 
 def wait_for_holders(log: LogBase, segments: Iterable[LogSegment], check: Callable[[], None] = lambda: None) -> None:
-    """Until the segments can be renamed. Raises `StorageError` if the log goes offline, and what `check` raises."""
+    """Wait until the segments can be renamed.
+
+    Raises `StorageError` if the log goes offline, and what `check` raises.
+    """
     if IS_WINDOWS:
         segments = list(segments)
         while any(map(_is_held, segments)):
@@ -39,6 +42,9 @@ def wait_for_holders(log: LogBase, segments: Iterable[LogSegment], check: Callab
 
 
 def _is_held(segment: LogSegment) -> bool:
-    """An earlier segment with the same base offset may still have the names that this one gets when it is deleted."""
+    """Whether a holder would refuse the rename of one of the segment's files.
+
+    An earlier segment with the same base offset may still have the names that this one gets when it is deleted.
+    """
     files = segment.records, segment.offset_index, segment.time_index, segment.txn_index
     return any(refuses_rename(each.path + suffix) for each in files for suffix in ("", DELETED_SUFFIX))

@@ -76,7 +76,10 @@ def _below_log_start(log: PartitionLog) -> Breach:
 
 
 def _below_synced_start(log: PartitionLog) -> Breach:
-    """After a crash, a tiered log takes what lies between its stored start and its first segment for uploaded."""
+    """Sync the log's start, and return the rule that selects the segments below it.
+
+    After a crash, a tiered log takes what lies between its stored start and its first segment for uploaded.
+    """
     with log.lock:
         doomed, truncations = deletable(log, _below_log_start(log)), log.local.truncations
         first_kept = log.local.segments.higher(doomed[-1].base_offset) if doomed else None
@@ -90,12 +93,18 @@ def _below_synced_start(log: PartitionLog) -> Breach:
 
 
 def sync_start_for_deletion(log: PartitionLog, first_kept: int) -> None:
-    """Under `files_lock`, before segments below `first_kept` are deleted. A deletion further on may be under way."""
+    """Make the log's start durable before the segments below `first_kept` are deleted.
+
+    The caller holds `files_lock`. A deletion further on may be under way.
+    """
     sync_start(log, min(log.log_start_offset, max(first_kept, read_start(log.directory) or 0)))
 
 
 def over_size(log: PartitionLog, limit: int) -> Breach:
-    """For one pass from the oldest segment on: those without which `limit` bytes are left. Negative is no limit."""
+    """Return a rule that selects the oldest segments without which `limit` bytes are left.
+
+    It serves for one pass from the oldest segment on. A negative limit is no limit.
+    """
     excess = log.size - limit
     if limit < 0 or excess < 0:
         return _never
@@ -120,7 +129,7 @@ def retained_from_ms(config: LogConfig, segment: LogSegment) -> int:
 
 
 def older_than(log: PartitionLog, limit: int, time_of: Callable[[LogSegment], int]) -> Breach:
-    """Segments whose time is more than `limit` ms ago. Negative is no limit."""
+    """Return a rule that selects the segments whose time is more than `limit` ms ago. Negative is no limit."""
     if limit < 0:
         return _never
     now = log.env.clock.wall_ms()

@@ -31,7 +31,10 @@ logger = logging.getLogger("log.deletion.returned")
 
 
 def keep_undeleted(log: PartitionLog, removed: Sequence[LogSegment], end_offset: int) -> None:
-    """Under `files_lock`, before the files of segments that have left the log are deleted."""
+    """Set aside those of the removed segments that have records which nothing has deleted.
+
+    Call it under `files_lock`, before the segments' files are deleted.
+    """
     start = log.start
     for segment, end in zip(removed, [*(each.base_offset for each in removed[1:]), end_offset], strict=True):
         # The log may have an empty stand-in for a lost segment, over which the file has been put back.
@@ -88,7 +91,10 @@ def _end_by_index(segment: LogSegment) -> int | None:
 
 
 def _end_by_headers(path: str) -> int | None:
-    """None unless whole batches fill the file: it may be damaged, or still on its way."""
+    """Return the offset after the last batch of a segment file.
+
+    It is None unless whole batches fill the file, which may be damaged, or still on its way.
+    """
     with closing(FileRecords(path)) as records, suppress(CorruptRecordError):
         for batch in records.walk():
             if batch.position + batch.size == records.size:

@@ -90,7 +90,10 @@ def _append(state: State, is_late: bool) -> Admission:
 
 
 def _read(state: State, is_late: bool) -> Admission:
-    """A late partition may have another leader by now, so its reader must look elsewhere."""
+    """Decide whether a read goes ahead, waits or is refused.
+
+    A late partition may have another leader by now, so its reader must look elsewhere.
+    """
     if not _keeps_requests_away(state, is_late):
         return GO
     return REFUSE if is_late or state.has_failed else WAIT
@@ -111,7 +114,10 @@ def _background(state: State, _: bool) -> Admission:
 
 
 def _change(state: State, _: bool) -> Admission:
-    """A failed directory admits a change, which then gets the storage error that its sender must see."""
+    """Decide whether a change goes ahead, waits or is refused.
+
+    A failed directory admits a change, which then gets the storage error that its sender must see.
+    """
     if state.late_partitions >= MAX_LATE_KEYS:
         return REFUSE
     return WAIT if state.is_blocked or state.is_stalled or state.late_work else GO

@@ -24,12 +24,15 @@ _HOSTS_USERS: Final = ["0", "0", "4294967295"]
 
 @cache
 def _kernel() -> str:
-    """Containers on one host have different host names, but share the boot id and the device numbers."""
+    """Identify the running kernel by its boot id, or else by the host name.
+
+    Containers on one host have different host names, but share the boot id and the device numbers.
+    """
     return boot_id() or socket.gethostname()
 
 
 def file_system_name(device: int) -> str:
-    """It is the same for all brokers that use the file system."""
+    """Return a name for the device's file system that is the same for all brokers that use it."""
     return f"{_kernel()}/{device}"
 
 

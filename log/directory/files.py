@@ -53,7 +53,10 @@ class StoredOffsets:
             return self.offsets
 
     def replace(self, offsets: Iterable[tuple[TopicPartition, int]]) -> None:
-        """`offsets` is read under the lock, so a generator cannot bring back what another thread has corrected."""
+        """Replace all lines of the checkpoint.
+
+        `offsets` is read under the lock, so a generator cannot bring back what another thread has corrected.
+        """
         with self._lock:
             self._write(dict(offsets))
 

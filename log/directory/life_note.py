@@ -38,10 +38,13 @@ def boot_id() -> str | None:
 
 
 class LifeNote:
-    """An instance holds the lock. Methods raise `OSError`, and are for one thread at a time."""
+    """The open note of a log directory, whose lock it holds.
+
+    Methods raise `OSError`, and are for one thread at a time.
+    """
 
     def __init__(self, directory: str, flags: int = 0) -> None:
-        """Raises `BlockingIOError` if somebody else has the lock."""
+        """Open and lock the note. Raises `BlockingIOError` if somebody else has the lock."""
         self._path = os.path.join(directory, NOTE_FILE)
         self._fd = watched(fs.open, self._path, os.O_RDWR | fs.O_NOFOLLOW | flags, 0o600)
         try:

@@ -66,7 +66,7 @@ class Lane(Enum):
 
 
 def _executors(name: str, workers: Workers | None) -> dict[Lane, ThreadExecutor]:
-    """An executor starts its threads when work first needs them."""
+    """Create the executor of each lane. An executor starts its threads when work first needs them."""
     found = {lane: ThreadExecutor(f"{name}-{lane.value}") for lane in Lane}
     found[Lane.READ] = ThreadExecutor(f"{name}-{Lane.READ.value}", READERS, workers)
     found[Lane.SYNC] = ThreadExecutor(f"{name}-{Lane.SYNC.value}", SYNCERS, workers)
@@ -86,7 +86,10 @@ class Surroundings:
         """Whether any of the directories is slow. Lock-free: a hint."""
 
     def note_change(self) -> None:
-        """Called under `changed` when a directory begins or ceases to be blocked or stalled, or to owe late work."""
+        """Take note that a directory begins or ceases to be blocked or stalled, or to owe late work.
+
+        It is called under `changed`.
+        """
 
 
 @dataclass(slots=True)
@@ -176,7 +179,7 @@ class LogDir(DirectoryFiles):
             self._surroundings.note_change()
 
     def prolong_block(self) -> None:
-        """The watch calls this at each check that finds the directory still blocked."""
+        """Add one check's interval to the current block. The watch calls this while the directory stays blocked."""
         self._blocks.append((self._surroundings.clock.monotonic_ms(), self._blocks.pop()[1] + CHECK_MS))
 
     def lost_ms(self, window_ms: int) -> int:

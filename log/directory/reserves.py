@@ -97,7 +97,10 @@ class _Account:
 
 
 class Reserves:
-    """Until `watch`, no directory has a reserve. Thread-safe: changes are made under the lock of the states."""
+    """The free space and the reserve of each log directory.
+
+    Until `watch`, no directory has a reserve. Thread-safe: changes are made under the lock of the states.
+    """
 
     def __init__(self, surroundings: Surroundings) -> None:
         self.is_tight = False
@@ -143,7 +146,7 @@ class Reserves:
             account.sampler.stop(_IDLE_MS)
 
     def space(self, path: str) -> Space:
-        """Lock-free: an account's space is replaced as a whole."""
+        """Return the last known space of a directory. Lock-free: an account's space is replaced as a whole."""
         account = self._accounts.get(path)
         return UNKNOWN if account is None else account.space
 
@@ -157,7 +160,7 @@ class Reserves:
         return [path for path, account in self._accounts.items() if account.directory.state.is_full]
 
     def file_systems(self) -> dict[str, str]:
-        """By path; empty where it is unknown."""
+        """The name of each directory's file system, by path. It is empty where it is unknown."""
         return {path: account.sample.file_system for path, account in self._accounts.items()}
 
     def tightest(self) -> tuple[int, str]:
@@ -188,7 +191,10 @@ class Reserves:
     # ---- samples
 
     def step(self, path: str) -> float:
-        """The sampler's work, which alone may wait for a sync. Returns the milliseconds until the next is due."""
+        """Sample a directory's free space, and return the milliseconds until the next sample is due.
+
+        This is the sampler's work, which alone may wait for a sync.
+        """
         account = self._accounts[path]
         self.sample(path)
         sample, space, written = account.sample, account.space, account.written
@@ -205,7 +211,10 @@ class Reserves:
         return min(max(headroom / _FASTEST_BYTES_PER_MS, _BUSY_MS if is_filling else _IDLE_MS), _LONGEST_MS)
 
     def sample(self, path: str, synced: int = 0) -> None:
-        """Ask the disk, which is known to have the first `synced` bytes of those written."""
+        """Ask the disk for its free space, and publish that.
+
+        The disk is known to have the first `synced` bytes written.
+        """
         account = self._accounts[path]
         sample, now_ms = self._ask(account), self._clock.monotonic_ms()
         with self._lock:

@@ -31,14 +31,18 @@ class Claim(Enum):
 
 
 def reserve_of(total: int, configured: int) -> int:
-    """The automatic reserve is 5% of the file system, within 16 and 256 MiB, but at most 10%."""
+    """Return the configured reserve, or the automatic one: 5% of the file system, within 16 and 256 MiB, at most 10%.
+    """
     if configured != AUTOMATIC:
         return configured
     return min(max(total // 20, 16 * _MIB), _LARGEST_DEFAULT, total // 10)
 
 
 class Space(NamedTuple):
-    """A directory whose space is unknown has no reserve, and without a reserve nothing is refused."""
+    """The free bytes and the reserve of a log directory.
+
+    A directory whose space is unknown has no reserve, and without a reserve nothing is refused.
+    """
 
     free: int = 0
     reserve: int = 0
@@ -54,7 +58,7 @@ class Space(NamedTuple):
 
     @property
     def resumes_at(self) -> int:
-        """A full directory stays full until this much is free."""
+        """The free bytes at which a full directory stops being full."""
         return self.reserve + min(self.reserve // 2, _TIGHT_BYTES)
 
     @property

@@ -225,7 +225,10 @@ class DiskWatch(Surroundings):
                 directory.prolong_block()
 
     def block(self, threads: Collection[int | None]) -> None:
-        """A `Block`. A thread that neither makes a slow call nor waits behind one is merely busy, and blocks none."""
+        """Mark as blocked the directories in whose calls these threads hang, or behind whose calls they wait.
+
+        This is a `Block`. A thread that neither makes a slow call nor waits behind one is merely busy, and blocks none.
+        """
         with self.changed:
             self._blockers.update(first_in_line(thread) for thread in threads if thread is not None)
             for call in self._calls.values():

@@ -193,7 +193,7 @@ class OffsetCheckpoint:
 
 
 def intact_entries(file: CheckpointFile[T]) -> list[T]:
-    """A damaged file is emptied, since Kafka would not start with it."""
+    """Read a checkpoint's entries. A damaged file is emptied, since Kafka would not start with it."""
     try:
         return file.read()
     except CorruptCheckpointError as error:
@@ -234,7 +234,7 @@ def write_start(directory: str, offset: int) -> None:
 
 
 def remove_start(directory: str) -> None:
-    """The log begins in its first segment again. Raises `OSError`."""
+    """Delete the file of `write_start`, so that the log begins in its first segment again. Raises `OSError`."""
     if unlink_if_exists(os.path.join(directory, START_CHECKPOINT)):
         fsync_directory(directory)
 

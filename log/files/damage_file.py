@@ -29,13 +29,16 @@ class Damage(NamedTuple):
 
 
 def read_damage(directory: str) -> tuple[Damage, ...]:
-    """Empty if the file is itself damaged: the checks find the same again. Raises `OSError`."""
+    """Read the damage that a partition directory records.
+
+    Raises `OSError`. The result is empty if the file is itself damaged, since the checks find the same again.
+    """
     rows = (line.split(" ", 4) for line in read_checked(os.path.join(directory, DAMAGE_FILE)) or ())
     return tuple(Damage(int(base), int(first), int(last), why, int(since)) for base, first, last, since, why in rows)
 
 
 def write_damage(directory: str, damage: Iterable[Damage]) -> None:
-    """Raises `OSError`."""
+    """Replace the record of damage durably, or delete the file if there is none. Raises `OSError`."""
     path = os.path.join(directory, DAMAGE_FILE)
     lines = [
         f"{d.segment} {d.first_offset} {d.last_offset} {d.undecided_from} {' '.join(d.reason.split())}" for d in damage

@@ -50,7 +50,7 @@ class LogFileRange:
 
     @property
     def file(self) -> OpenFile | None:
-        """None once it is released."""
+        """The open file, or None once the range is released."""
         return self._file
 
     def read(self) -> bytes:

@@ -18,7 +18,7 @@ NO_FRONT = range(0)
 
 
 def read_missing_front(directory: str) -> range | None:
-    """Empty without the file, and None if it is damaged."""
+    """Read the missing offsets. The range is empty without the file, and None if the file is damaged."""
     path = os.path.join(directory, MISSING_FRONT)
     lines = read_checked(path)
     if lines is None:

@@ -60,7 +60,7 @@ class OpenFileBound:
         self._open: OrderedDict[Closable, None] = OrderedDict()
 
     def add(self, file: Closable) -> None:
-        """`file` has just been opened. Others are closed for it, never it."""
+        """Count a file that has just been opened, and close others if the limit is exceeded."""
         with self._lock:
             self._open[file] = None
             self._open.move_to_end(file)
@@ -103,7 +103,7 @@ class OpenFileBound:
                 self.add(file)
 
     def forget(self, file: Closable) -> None:
-        """`file` is closed."""
+        """Stop counting a file that has been closed."""
         with self._lock:
             self._open.pop(file, None)
 

@@ -29,7 +29,7 @@ def parse_properties(text: str) -> dict[str, str]:
 
 
 def _logical_lines(text: str) -> Iterator[tuple[int, str]]:
-    """Each with the number of its first line."""
+    """Yield the lines with their continuations joined and without comments, each with the number of its first line."""
     pending: list[str] = []
     first = 1
     # Not `splitlines`, which ends lines at other characters too.

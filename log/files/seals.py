@@ -40,7 +40,7 @@ class Seal(NamedTuple):
 
     @classmethod
     def of_loss(cls, end_offset: int) -> Seal:
-        """For a segment of which only the end is known."""
+        """Make the seal of a segment of which only the end is known."""
         return cls(UNKNOWN, end_offset, UNKNOWN, -1)
 
 
@@ -49,7 +49,7 @@ def is_seal(name: str) -> bool:
 
 
 def read_seal(directory: str, base_offset: int) -> Seal | None:
-    """None if it is missing or damaged."""
+    """Read a segment's seal. Returns None if it is missing or damaged."""
     lines = read_checked(offset_file(directory, base_offset, SEAL_SUFFIX))
     return None if lines is None else Seal(*map(int, lines[: len(Seal._fields)]))
 
@@ -78,7 +78,7 @@ def write_seal(directory: str, base_offset: int, seal: Seal) -> None:
 
 
 def sync_seals(directory: str, base_offsets: Iterable[int]) -> None:
-    """Those that exist."""
+    """Sync those seals of these segments that exist, and the directory."""
     for base in base_offsets:
         with (
             suppress(FileNotFoundError),

@@ -49,7 +49,10 @@ class OffsetIndexCheck(_IndexCheck):
         self._previous, self._size = -1, 0
 
     def add(self, found: Intact, is_due: bool) -> None:
-        """A new entry has the batch's first offset after damage, since a search for it must not start earlier."""
+        """Compare the stored index with the next batch, and give the new index an entry if one is due.
+
+        A new entry has the batch's first offset after damage, since a search for it must not start earlier.
+        """
         relative = (found.batch.last_offset if found.position == self._size else found.first_offset) - self._base
         if is_due and 0 < relative <= MAX_INT32:
             self._built += OFFSET_ENTRY.pack(relative, found.position)
@@ -113,8 +116,11 @@ class TimeIndexCheck(_IndexCheck):
 
 
 class AbortCheck(_IndexCheck):
-    """An entry may begin before the first batch of its transaction that compaction and retention have left. If they
-    have left none, it may be gone, although a producer snapshot still shows the transaction as open."""
+    """Compares a transaction index with the segment's batches, and builds a new one.
+
+    An entry may begin before the first batch of its transaction that compaction and retention have left. If they have
+    left none, it may be gone, although a producer snapshot still shows the transaction as open.
+    """
 
     def __init__(
         self, stored: bytes | None, offsets: range, is_growing: bool, opened: Mapping[int, int], remains: Remains
@@ -132,7 +138,10 @@ class AbortCheck(_IndexCheck):
         return min(self.open.values(), default=-1)
 
     def add(self, found: Intact) -> None:
-        """Raises `LogError` for a marker that does not parse."""
+        """Follow the transactions through the next batch, and compare an abort with the stored index.
+
+        Raises `LogError` for a marker that does not parse.
+        """
         batch = found.batch
         if not (isinstance(batch, RecordBatch) and batch.is_transactional):
             return
@@ -175,7 +184,10 @@ class AbortCheck(_IndexCheck):
         return stored.producer_id == producer and begins_right and min(stored.last_stable_offset, offset + 1) <= stable
 
     def _forget_removed(self) -> None:
-        """A snapshot can name a transaction whose records and marker compaction has removed. Asking reads segments."""
+        """Drop the open transactions of which no record remains.
+
+        A snapshot can name a transaction whose records and marker compaction has removed. Asking reads segments.
+        """
         for producer, first in list(self.open.items()):
             if first != self._first_batches.get(producer) and not self._remains(producer, first):
                 del self.open[producer]

@@ -147,7 +147,10 @@ def _apply(log: PartitionLog, state: _State, check: SegmentCheck) -> bool:
 
 
 def _mend_empty_end(log: PartitionLog, state: _State) -> None:
-    """An active segment without records has nothing to check, but takes no append while one of its files is gone."""
+    """Create the missing files of an empty active segment again.
+
+    Such a segment has nothing to check, but takes no append while one of its files is gone.
+    """
     with log.io(f"checking {log.topic_partition}"), both_locks(log):
         if log.offline or (segment := log.active_segment) is not state.segment or segment.size:
             return

@@ -53,7 +53,10 @@ class Expected:
 
 
 class SegmentCheck:
-    """Call `run`, or exhaust `steps`; the attributes then hold the result. Both raise `OSError`."""
+    """Checks one segment's batches, indexes and seal.
+
+    Call `run`, or exhaust `steps`; the attributes then hold the result. Both raise `OSError`.
+    """
 
     def __init__(self, directory: str, expected: Expected, read_at: ReadAt | None = None) -> None:
         self.expected = expected
@@ -91,7 +94,7 @@ class SegmentCheck:
         return self
 
     def steps(self) -> Iterator[Intact | Broken]:
-        """Pauses after each batch."""
+        """Run the check step by step, and yield each intact batch or broken part."""
         expected, seal = self.expected, self.expected.seal
         stored = {suffix: self._content(suffix) for suffix in (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX)}
         offsets = OffsetIndexCheck(stored[INDEX_SUFFIX], expected.offsets, expected.is_growing)
@@ -163,7 +166,10 @@ class SegmentCheck:
         return content
 
     def _open(self) -> tuple[OpenFile, int]:
-        """A descriptor of its own shows what the name leads to now."""
+        """Open the `.log` file, and return it with the size to check.
+
+        A descriptor of its own shows what the name leads to now.
+        """
         try:
             file = OpenFile(open_with_spare(offset_file(self._directory, self.base_offset, LOG_SUFFIX), os.O_RDONLY))
         except FileNotFoundError:
@@ -184,12 +190,18 @@ class SegmentCheck:
             self.has_wrong_epochs |= self.expected.epoch_at(found.first_offset) not in (None, epoch)
 
     def _note_damage(self, offsets: range, reason: str) -> None:
-        """Bytes that can have held no offset count against a neighbour, so that a repair removes them."""
+        """Record the offsets as damaged.
+
+        Bytes that can have held no offset count against a neighbour, so that a repair removes them.
+        """
         last = max(offsets.stop - 1, self.base_offset)
         self.damage.append(Damage(self.base_offset, min(offsets.start, last), last, reason))
 
     def _compare(self, size: int, headers: int) -> None:
-        """The intact batches may not be all, or not the right ones."""
+        """Compare the file's size and headers with what was written, and record a difference as damage.
+
+        The intact batches may not be all, or not the right ones.
+        """
         seal, offsets = self.expected.seal, self.expected.offsets
         written = self.expected.size if seal is None else seal.size
         following = self.intact[-1][1].stop if self.intact else offsets.start
@@ -210,7 +222,7 @@ class SegmentCheck:
 
 
 def _used_part(index: Path) -> bytes:
-    """Without most of the preallocated zeros, which would take 20 MB of the page cache for each partition."""
+    """Read an index file up to its preallocated zeros, which would take 20 MB of the page cache for each partition."""
     parts = []
     with open(index, "rb", buffering=0, opener=OPENER) as file:
         while part := file.read(_INDEX_READ_BYTES):

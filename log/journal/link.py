@@ -40,7 +40,7 @@ class JournalLink(NamedTuple):
 
 
 def read_link(directory: str) -> JournalLink | None:
-    """Return None if the file is missing or damaged. Raises `OSError`."""
+    """Read a partition directory's link. Returns None if the file is missing or damaged. Raises `OSError`."""
     try:
         fields = checked_fields(read_file(os.path.join(directory, LINK_FILE)) or b"", _FIELDS)
     except FileNotFoundError:

@@ -46,10 +46,11 @@ def lacking_offsets(
     *,
     needs_keys: bool = True,
 ) -> Iterator[int]:
-    """Of the records in `own` that `replacement` lacks for no reason. Only records at `offsets` count.
+    """Yield the offsets of the records in `own` that `replacement` lacks for no reason.
 
-    `replacement` gives the whole log as it would be afterwards. Unless it `needs_keys`, the log may never have been
-    compacted, so a record without a key counts too. Raises what the batches raise.
+    Only records at `offsets` count. `replacement` gives the whole log as it would be afterwards. Unless it
+    `needs_keys`, the log may never have been compacted, so a record without a key counts too. Raises what the batches
+    raise.
     """
     aborts: defaultdict[int, list[tuple[int, int]]] = defaultdict(list)
     for each in sorted(aborted, key=lambda each: each.first_offset):
@@ -124,7 +125,7 @@ def _keys(batch: RecordBatch | LegacyBatch) -> Iterator[tuple[int, bytes | None]
 
 
 def _aborted(batches: _Batches) -> Iterator[AbortedTxn]:
-    """By the markers, since a transaction index goes with its segment."""
+    """Yield the aborted transactions that the markers show, since a transaction index goes with its segment."""
     ends: dict[int, int] = {}
     for batch in batches:
         if isinstance(batch, RecordBatch) and batch.is_control:

@@ -14,7 +14,9 @@ from odradek.timer.traced_lock import TracedLock
 
 
 class LogTable:
-    """Changes happen under `lock`; a single look-up needs no lock.
+    """The current, future and stray logs of a broker, by partition.
+
+    Changes happen under `lock`; a single look-up needs no lock.
 
     A future log is never in its current log's directory, so within one directory a partition is found once.
     """
@@ -121,7 +123,10 @@ class Creations:
 
     @contextmanager
     def of(self, tp: TopicPartition) -> Iterator[None]:
-        """Without the table's lock, which a directory that hangs would keep."""
+        """Let only this thread create the partition's log inside the block.
+
+        It does not take the table's lock, which a directory that hangs would keep.
+        """
         with self._created:
             self._created.wait_for(lambda: tp not in self._creating)
             self._creating.add(tp)

@@ -92,7 +92,10 @@ class _Outcomes:
                 self._markers.setdefault(batch.producer_id, []).append((batch.base_offset, found[0].control_type))
 
     def markers_in(self, lost: range, producers: Iterable[ProducerStateEntry]) -> list[RecordBatch]:
-        """And the empty batches. `producers` are as before the lost offsets. Only an abort's offset is known."""
+        """Make the markers and the empty batches that stand for the lost offsets.
+
+        `producers` are as before those offsets. Only an abort's offset is known.
+        """
         local, placed, unplaced = self._log.local, {}, []
         for entry in producers:
             if (first := entry.current_txn_first_offset) is None:
@@ -112,7 +115,10 @@ class _Outcomes:
         return [batches[offset] for offset in sorted(batches)]
 
     def _lacks_marker(self, entry: ProducerStateEntry, lost: range) -> bool:
-        """For a transaction that is not known to be aborted. A later commit serves it as well as its own."""
+        """Whether a transaction that is not known to be aborted needs a new marker.
+
+        A later commit serves it as well as its own.
+        """
         if (entry.producer_id, entry.current_txn_first_offset) in self._outlasting:
             return False
         later = (kind for offset, kind in self._markers.get(entry.producer_id, ()) if offset >= lost.stop)

@@ -28,7 +28,9 @@ EMPTYING_MS = 30_000
 
 
 class LogMaintenance:
-    """`live_dirs` gives the log directories that have not failed; `report_failure(path, message)` takes one offline.
+    """Runs retention, flushes and checkpoints for all logs.
+
+    `live_dirs` gives the log directories that have not failed; `report_failure(path, message)` takes one offline.
 
     `cleaner` says which logs are being cleaned.
     """
@@ -102,7 +104,10 @@ class LogMaintenance:
                 self._guarded(log, "flushing", log.flush)
 
     def _advance_recovery_points(self, path: str) -> None:
-        """The syncs of `flush.messages` leave out the indexes, so the recovery point follows them only here."""
+        """Flush the logs with `flush.messages` as far as they are synced, and checkpoint the recovery points.
+
+        The syncs of `flush.messages` leave out the indexes, so the recovery point follows them only here.
+        """
         for log in self._logs(path):
             if log.config.flush_messages < MAX_INT64:
                 self._guarded(log, "flushing", partial(log.flush_up_to, log.local.synced.message_offset))
@@ -117,7 +122,7 @@ class LogMaintenance:
             self._guarded(log, "expiring producers", log.remove_expired_producers)
 
     def _guarded(self, log: PartitionLog, name: str, work: Callable[[], object]) -> None:
-        """One log's trouble must not keep the others from their turn."""
+        """Do work on a log, and only report its `LogError`, so that the other logs get their turn."""
         try:
             work()
         except LogError as error:

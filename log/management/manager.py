@@ -140,7 +140,7 @@ class LogManager:
         self._started = False
 
     def _clean_again(self, tp: TopicPartition) -> None:
-        """What made it uncleanable may have been repaired."""
+        """Let the cleaner try an uncleanable log again, since the cause may have been repaired."""
         if self.cleaner is not None and (log := self.get_log(tp)) is not None:
             self.cleaner.manager.forget(log)
 
@@ -310,7 +310,10 @@ class LogManager:
         return [each for each in self._dirs.values() if each.is_online]
 
     def _locked(self) -> list[LogDir]:
-        """A directory that has failed stays locked until its logs have been taken offline."""
+        """The directories whose lock this broker holds.
+
+        A directory that has failed stays locked until its logs have been taken offline.
+        """
         return [each for each in self._dirs.values() if each.is_locked]
 
     @property
@@ -324,7 +327,10 @@ class LogManager:
         return {each.path: each.high_watermarks for each in self._online()}
 
     def report_failure(self, directory: str, message: str) -> None:
-        """A disk has failed; told once per directory. Called under any lock, so the work is done elsewhere."""
+        """Mark a log directory as failed, and have it taken offline.
+
+        Further reports are ignored. It is called under any lock, so the work is done elsewhere.
+        """
         if directory not in self._dirs or not self._dirs[directory].fail():
             return
         logger.error("taking log directory %s offline: %s", directory, message)
@@ -468,7 +474,7 @@ class LogManager:
         return places
 
     def first_dirty_offset(self, log: PartitionLog) -> int:
-        """Below it, compaction may have left gaps."""
+        """The cleaner's position in the log, or 0. Below it, compaction may have left gaps."""
         return 0 if self.cleaner is None else self.cleaner.manager.position_of(log) or 0
 
     def truncate_to(
@@ -514,7 +520,10 @@ class LogManager:
             self._checkpoint_start(log)
 
     def _checkpoint_start(self, log: PartitionLog) -> None:
-        """A truncation may have lowered the start of a tiered log, and a restart must not raise it again."""
+        """Checkpoint the log start offsets if a tiered log is empty.
+
+        A truncation may have lowered the start of a tiered log, and a restart must not raise it again.
+        """
         if log.config.remote_storage_enable and log.log_start_offset == log.log_end_offset:
             self.maintenance.checkpoint_log_start_offsets(log.parent_dir)
 
@@ -597,12 +606,12 @@ class LogManager:
             self._update_config(log, self._configs.get(log.topic_partition.topic))
 
     def update_producer_config(self, *, expiration_ms: int, verification: bool) -> None:
-        """`producer.id.expiration.ms` and `transaction.partition.verification.enable`, for all logs at once."""
+        """Set `producer.id.expiration.ms` and `transaction.partition.verification.enable` for all logs at once."""
         self._producer_config.producer_id_expiration_ms = expiration_ms
         self._producer_config.transaction_verification_enable = verification
 
     def set_recovery_threads(self, count: int) -> None:
-        """`num.recovery.threads.per.data.dir`, for the next time that logs are loaded or closed."""
+        """Set `num.recovery.threads.per.data.dir`, for the next time that logs are loaded or closed."""
         self.settings = replace(self.settings, recovery_threads_per_dir=count)
 
 

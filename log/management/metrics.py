@@ -66,7 +66,7 @@ class LogMetrics:
 
 
 def _values(log: PartitionLog) -> tuple[float, ...]:
-    """In the order of `_NAMES`; a scrape reads them for every log."""
+    """The values of a log's gauges, in the order of `_NAMES`. A scrape reads them for every log."""
     local = log.local
     segments = local.segments
     return len(segments), log.log_start_offset, local.end.message_offset, segments.size_in_bytes

@@ -30,7 +30,10 @@ logger = logging.getLogger("log.management.moves")
 
 
 class LogMoves:
-    """`live_dirs` gives the paths of the log directories in use; `cleaner` is None if there is none."""
+    """Moves logs between log directories.
+
+    `live_dirs` gives the paths of the log directories in use; `cleaner` is None if there is none.
+    """
 
     def __init__(
         self,
@@ -68,7 +71,7 @@ class LogMoves:
         return self._preferred.get(tp)
 
     def satisfied(self, tp: TopicPartition) -> None:
-        """A log has been made where it was wanted, or the partition has gone."""
+        """Forget a partition's preferred directory, since its log has been made there or the partition has gone."""
         self._preferred.pop(tp, None)
 
     def check_future(self, tp: TopicPartition) -> None:
@@ -83,12 +86,12 @@ class LogMoves:
     # ---- the cleaner
 
     def pause_cleaning(self, tp: TopicPartition) -> None:
-        """Before a future log is made, or when one was found at start."""
+        """Stop cleaning a partition, before a future log is made or when one was found at the start."""
         if self._cleaner is not None:
             self._cleaner.abort_and_pause(tp)
 
     def resume_cleaning(self, tp: TopicPartition) -> None:
-        """The future log has become the current one, or is given up."""
+        """Clean a partition again, once its future log has become the current one or is given up."""
         if self._cleaner is not None:
             self._cleaner.resume(tp)
 
@@ -186,7 +189,10 @@ class LogMoves:
 
 
 def _sync_topic_id(log: PartitionLog) -> None:
-    """`add_found` recognizes two copies by their topic id, which is not durable in a log that was never flushed."""
+    """Make the log's topic id durable.
+
+    `add_found` recognizes two copies by their topic id, which is not durable in a log that was never flushed.
+    """
     log.maybe_flush_metadata_file()
     with log.io("syncing partition.metadata"):
         fsync_directory(log.directory)

@@ -67,7 +67,9 @@ class _Queue:
 
 
 class Scrubber:
-    """`rate` is in bytes per second; with 0 there are no passes, and requests are not limited.
+    """Checks all segments in passes, and requested ones first.
+
+    `rate` is in bytes per second; with 0 there are no passes, and requests are not limited.
 
     `on_mended` is told of a log whose files have been rebuilt, or whose damage has changed.
     """
@@ -203,7 +205,7 @@ class Scrubber:
         return min(due) - now if due else None
 
     def _continue_pass(self, now: int) -> _Queue:
-        """The queue is empty at the end of the pass."""
+        """Return the pass's queue, refilled from the next log. It is empty at the end of the pass."""
         if self._unvisited is None:
             self._pass_started_ms = now
             self._unvisited = sorted(
@@ -287,7 +289,10 @@ class Scrubber:
                     return
 
     def _store(self) -> None:
-        """Not synced, and no failure counts: without the file, a pass starts over."""
+        """Write the pass's position to each live directory.
+
+        It is not synced, and no failure counts: without the file, a pass starts over.
+        """
         if self._has_news:
             self._has_news, self._store_due_ms = False, self._env.clock.monotonic_ms() + _STORE_MS
             # The next run knows of no failed check, so it must not go on behind one.

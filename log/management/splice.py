@@ -79,7 +79,10 @@ def holes_of(check: SegmentCheck, start: int) -> list[range]:
 
 
 def intact_batches(segment: LogSegment, check: SegmentCheck) -> Iterator[Batch]:
-    """A splice verifies them again. Raises `CorruptRecordError` and `OSError`."""
+    """Yield the batches that the check found intact.
+
+    A splice verifies them again. Raises `CorruptRecordError` and `OSError`.
+    """
     for positions, _ in check.intact:
         end = positions.start
         for position, data in segment.records.batches(positions.start, positions.stop):
@@ -90,7 +93,7 @@ def intact_batches(segment: LogSegment, check: SegmentCheck) -> Iterator[Batch]:
 
 
 def record_loss(log: PartitionLog, offset: int) -> None:
-    """Another replica has records at `offset`, in a gap after a segment: it becomes a lost segment of its own.
+    """Record a gap after a segment as a lost segment of its own, since another replica has records at `offset`.
 
     Raises `StorageError`.
     """
@@ -109,7 +112,10 @@ def record_loss(log: PartitionLog, offset: int) -> None:
 
 
 def record_lost_front(log: PartitionLog, offsets: range) -> None:
-    """Another replica has records before this log's first segment: they become a lost one. Raises `StorageError`."""
+    """Record offsets before the first segment as a lost segment, since another replica has records there.
+
+    Raises `StorageError`.
+    """
     with log.io("recording damage"), both_locks(log):
         if log.offline or log.local.segments.first_base_offset != offsets.stop:
             return
@@ -132,9 +138,9 @@ def _add_lost_segment(log: PartitionLog, offsets: range) -> None:
 
 
 class Splice:
-    """Of consecutive segments below the checkpointed recovery point. Use it once.
+    """The replacement of consecutive segments below the checkpointed recovery point with other batches.
 
-    Raises `LogChangedError`, and `OSError` if the new segments would not fit on the disk.
+    Use it once. Raises `LogChangedError`, and `OSError` if the new segments would not fit on the disk.
     """
 
     def __init__(
@@ -163,10 +169,11 @@ class Splice:
         has_lost: bool = False,
         on_lacking: Callable[[int], None] | None = None,
     ) -> None:
-        """`swapping` is entered around the swap. `is_mixed`: the batches are of differently compacted copies.
+        """Write the batches to new segments, and swap those for the old ones.
 
-        `has_lost`: they leave out offsets that were given up. With `on_lacking`, they are compared with the intact ones
-        that they replace. If they lack records, it is told how many, and may raise to refuse them.
+        `swapping` is entered around the swap. `is_mixed`: the batches are of differently compacted copies. `has_lost`:
+        they leave out offsets that were given up. With `on_lacking`, they are compared with the intact ones that they
+        replace. If they lack records, it is told how many, and may raise to refuse them.
 
         Raises what `batches` raises, `LogError`, and `OSError` if the new files cannot be written. The log is then as
         before, unless its directory has failed.
@@ -205,7 +212,10 @@ class Splice:
             raise OSError(errno.ENOSPC, f"the repair needs {needed} bytes of free space", self._log.parent_dir)
 
     def _write(self, batches: Iterable[Batch], producers: ProducerStateManager) -> None:
-        """A segment of a compacted log is split where another copy has more than fits."""
+        """Verify the batches, and write them to the new segments.
+
+        A segment of a compacted log is split where another copy has more than fits.
+        """
         limit = max(self._log.config.segment_bytes, *(each.size for each in self.old))
         is_first = self.offsets.start == self._log.local.segments.first_base_offset  # a log can start inside a batch
         checked = verified(batches, range(0 if is_first else self.offsets.start, self.offsets.stop))
@@ -295,7 +305,10 @@ class Splice:
         return is_mixed or all(each.current_txn_first_offset is None for each in stored.values())
 
     def _rebuild_later_state(self, producers: ProducerStateManager) -> None:
-        """The snapshot that `_is_stored` reads is written last, so a crash before that has this done again."""
+        """Rebuild the producer state of the segments after the splice.
+
+        The snapshot that `_is_stored` reads is written last, so a crash before that has this done again.
+        """
         log = self._log
         logger.info("%s: rebuilding the producer state from offset %d on", log.topic_partition, self.offsets.stop)
         later = log.local.segments.from_floor(self.offsets.stop)

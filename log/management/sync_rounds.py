@@ -31,7 +31,10 @@ _Waiting = dict[PartitionLog, list[Synced]]
 
 
 class SyncRounds:
-    """Thread-safe. The queues are bounded by the logs, because a caller has one request for a log at a time."""
+    """Makes the appends to a directory's logs durable in rounds.
+
+    Thread-safe. The queues are bounded by the logs, because a caller has one request for a log at a time.
+    """
 
     def __init__(self, directory: LogDir, env: LogEnvironment) -> None:
         self._directory = directory

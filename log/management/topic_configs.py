@@ -55,7 +55,7 @@ class TopicConfigs:
             self._configs.clear()
 
     def forget(self, topic: str, *, is_last: bool = False) -> None:
-        """A log of the topic is gone: the next one reads again."""
+        """Drop the cached config of a topic that has lost a log, so that its next log reads it again."""
         with self._lock:
             self._overrides.pop(topic, None)
             self._configs.pop(topic, None)

@@ -66,9 +66,10 @@ _Made = tuple[OpenFile, int, Any]
 
 
 class ConversionProcess(Helper):
-    """Started by the first conversion; `close` ends it, and a conversion after that starts another.
+    """A helper process that converts records between formats.
 
-    There is nothing that a kill could leave half done.
+    The first conversion starts it. `close` ends it, and a conversion after that starts another. There is nothing that a
+    kill could leave half done.
     """
 
     def __init__(self, max_files: int = MAX_FILES) -> None:
@@ -87,9 +88,9 @@ class ConversionProcess(Helper):
         return Converted(self._taken(file, size), count)
 
     def up_convert(self, sent: Buffer, config: LogConfig, now_ms: int) -> UpConverted | None:
-        """Messages of magic 0 or 1, ready for their append; None if they are at fault, which the append will tell.
+        """Convert messages of magic 0 or 1 for their append.
 
-        Raises HelperError.
+        Returns None if they are at fault, which the append will tell. Raises HelperError.
         """
         given = _given(sent)
         made = self._made(_UP, given.fd, 0, len(sent), config, now_ms)

@@ -35,7 +35,7 @@ logger = logging.getLogger("log.partition.damage")
 
 
 def damage_of(log: LogBase) -> list[Damage]:
-    """In the order of offsets, without what lies below the start of the local log."""
+    """The log's damage in the order of offsets, without what lies below the start of the local log."""
     return [each for each in log.damage if each.last_offset >= log.local_log_start_offset]
 
 
@@ -69,7 +69,7 @@ def readable_until(log: LogBase, offset: int, *, is_committed: bool) -> int:
 
 
 def seal_segment(log: LogBase, segment: LogSegment, *, is_last: bool = False, is_cleaned: bool = False) -> None:
-    """After a segment was closed and flushed. Raises `OSError`.
+    """Write the seal of a segment that is closed and flushed, unless it has one. Raises `OSError`.
 
     With `is_last`, at a clean stop, the active one is sealed if it has aborts. The recovery point tells the rest.
     """
@@ -88,19 +88,19 @@ def seal_segment(log: LogBase, segment: LogSegment, *, is_last: bool = False, is
 
 
 def report_damage(log: LogBase, damage: Damage) -> None:
-    """Record it durably, in place of entries that it overlaps. Raises `StorageError`."""
+    """Record damage durably, in place of entries that it overlaps. Raises `StorageError`."""
     first, last = damage.first_offset, damage.last_offset
     change_damage(log, lambda known: [damage, *(d for d in known if d.last_offset < first or d.first_offset > last)])
 
 
 def change_gaps(log: LogBase, change: Callable[[MissingRanges], Iterable[Missing]]) -> None:
-    """For every cause but damage."""
+    """Replace the log's missing ranges by what `change` makes of them. It is for every cause but damage."""
     with log.files_lock:
         log.missing = MissingRanges(change(log.missing))
 
 
 def drop_missing_from(log: LogBase, offset: int) -> None:
-    """After a cut of the log at `offset`."""
+    """Forget the gaps and the damage from `offset` on, after the log was cut there."""
     if log.missing:
         change_gaps(log, lambda known: (each for each in known if each.damage or each.offsets.start < offset))
         change_damage(

@@ -83,7 +83,10 @@ class LogDurability(LogJournaling):
         return start.offset if is_stored else self.start_on_disk
 
     def store_start_soon(self) -> None:
-        """Or a kill would bring deleted records back until the next checkpoint, which may be a minute away."""
+        """Schedule `store_start`.
+
+        Otherwise a kill would bring deleted records back until the next checkpoint, which may be a minute away.
+        """
         if self.env.records_starts:
             self._write_later(self.store_start)
 
@@ -217,7 +220,7 @@ class LogDurability(LogJournaling):
                 self._kind = parse_dir_name(name)[1]
 
     def close(self) -> None:
-        """Flush nothing more than file ends: trim indexes, fsync `.log` files, close. Snapshots are the manager's."""
+        """Close the log: trim the indexes, and sync and close the `.log` files. Snapshots are left to the manager."""
         with self.lock, self.io(f"closing {self.topic_partition}"), self.files_lock:
             self.maybe_flush_metadata_file()
             if self.local.unflushed_messages:
@@ -249,4 +252,4 @@ class LogDurability(LogJournaling):
 
 
 def _nothing_to_write() -> None:
-    """The directory is gone."""
+    """Do nothing, in place of a write to a directory that is gone."""

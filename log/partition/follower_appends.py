@@ -77,7 +77,7 @@ def append_unflushed(log: PartitionLog, records: Buffer) -> LogAppendInfo:
 
 
 def _forget_epochs(log: PartitionLog) -> None:
-    """Data of an old format has no leader epochs, so what is known of them does not hold for it."""
+    """Clear the leader epoch cache, because data of an old format has no leader epochs."""
     if not log.leader_epoch_cache.is_empty:
         logger.warning(
             "%s: clearing the leader epoch cache because a batch uses an old message format", log.topic_partition

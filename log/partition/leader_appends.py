@@ -304,7 +304,7 @@ def _answer_duplicate(run: Run, sender: Any, offset: int, leader_epoch: int, ear
 
 
 def _storage_error(log: PartitionLog, error: Exception) -> Exception:
-    """An OSError takes the log directory offline."""
+    """Turn an OSError into a `StorageError`, which takes the log directory offline. Other errors stay as they are."""
     if not isinstance(error, OSError):
         return error
     failure = log.storage_error(f"appending to {log.topic_partition}", error)

@@ -30,7 +30,7 @@ class Missing(NamedTuple):
 
 
 class MissingRanges(tuple[Missing, ...]):
-    """Empty for a healthy log."""
+    """The ranges of offsets that a log lacks, each with its cause. A healthy log has none."""
 
     __slots__ = ()
 

@@ -133,7 +133,7 @@ class LogOffsets(LogDurability):
                 self.local.changes.announce(WATERMARK)
 
     def forget_unstable_position(self) -> None:
-        """Under the lock, when the segment that has the first unstable offset may be replaced."""
+        """Forget the file position of the first unstable offset, whose segment may be replaced. Hold the log's lock."""
         self._first_unstable = None
         self.update_first_unstable_offset()
         self.local.changes.announce()

@@ -41,7 +41,7 @@ _LOG_END, _TXN_COMMITTED = FetchIsolation.LOG_END, FetchIsolation.TXN_COMMITTED
 
 
 class PartitionLog(LogOffsets, LogDurability):
-    """Made by `open_log` of `log/recovery/loader.py`, which reads or creates the directory."""
+    """The log of one partition. `open_log` of `log/recovery/loader.py` makes it, and reads or creates the directory."""
 
     __slots__ = ()
 
@@ -82,7 +82,7 @@ class PartitionLog(LogOffsets, LogDurability):
     def after_append(
         self, last_offset: int, updates: dict[int, ProducerAppendInfo] | None, completed: Sequence[CompletedTxn]
     ) -> None:
-        """What follows from a write that ended at `last_offset`: producers, decided transactions, unstable offset."""
+        """Update the producers, the decided transactions and the unstable offset after a write up to `last_offset`."""
         producers, end = self.producers, last_offset + 1
         if updates is not None:
             for update in updates.values():

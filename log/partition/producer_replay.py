@@ -168,7 +168,10 @@ def open_transactions_at(directory: str, segments: LogSegments, offset: int) -> 
 
 
 def has_transactional_batch(segments: LogSegments, producer_id: int, offsets: range) -> bool:
-    """Reads the segments with these offsets from their beginning. Raises `OSError`."""
+    """Whether the producer has a data batch at these offsets.
+
+    It reads their segments from the beginning. Raises `OSError`.
+    """
     return any(
         batch.producer_id == producer_id and not batch.is_control
         for segment in segments.between(offsets.start, offsets.stop)
@@ -281,7 +284,10 @@ def _apply_data(producers: ProducerStateManager, entry: ProducerStateEntry, batc
 
 
 class _Markers:
-    """The markers of a log differ in their headers, but hardly in their records, so each record is parsed once."""
+    """A cache of parsed transaction markers.
+
+    The markers of a log differ in their headers, but hardly in their records, so each record is parsed once.
+    """
 
     def __init__(self) -> None:
         self._parsed: dict[tuple[bytes, int, int, int], EndTxnMarker | None] = {}

@@ -75,7 +75,10 @@ class LogNotes:
     """The committed offsets in those files when they were last listed."""
 
     def count_set_aside(self, names: Collection[str]) -> None:
-        """Under the log's `files_lock`, with the names of all its `.salvaged` files."""
+        """Count the committed records in all the log's `.salvaged` files, by their names.
+
+        Hold the log's `files_lock`.
+        """
         self.has_set_aside = self.has_set_aside or bool(names)
         self.committed_aside = sum(map(committed_in, names))
 
@@ -171,7 +174,7 @@ class LogBase:
             self._note_change()
 
     def _note_change(self) -> None:
-        """Under the lock: the decisions that appends rest on have to be made again."""
+        """Drop the cached decisions that appends rest on. Hold the log's lock."""
         self.active_segment.close_window()
         self.env.revision = object()
 

@@ -380,7 +380,10 @@ class ProducerAppendInfo:
         logger.warning("%s", message)
 
     def _check_epoch_is_bumped(self, epoch: int, offset: int) -> None:
-        """A marker with the epoch of the open transaction is a late copy of the one that ended the last (KIP-1228)."""
+        """Refuse a marker with the epoch of the open transaction.
+
+        It is a late copy of the one that ended the last (KIP-1228).
+        """
         updated = self.updated
         if epoch == updated.producer_epoch != _MAX_EPOCH and updated.current_txn_first_offset is not None:
             raise InvalidProducerEpochError(

@@ -82,7 +82,11 @@ def write_snapshot(path: str | os.PathLike[str], entries: Iterable[ProducerState
 
 
 def write_encoded(path: str | os.PathLike[str], count: int, encoded: Iterator[bytes], *, sync: bool) -> None:
-    """In parts, since new memory for all would take longer than the writes. The first has the checksum, and is last."""
+    """Write a snapshot file from entries that are encoded already.
+
+    It is written in parts, since new memory for all would take longer than the writes. The first part has the checksum,
+    and is written last.
+    """
     first = b"".join(islice(encoded, _PART_ENTRIES))
     crc, position = crc32c(first, crc32c(count.to_bytes(4))), _HEAD.size + len(first)
     with opened_with_spare(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:

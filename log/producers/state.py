@@ -219,7 +219,7 @@ class ProducerStateManager:
         return entry if is_next else None
 
     def open_transaction(self, entry: ProducerStateEntry, first_offset: int) -> None:
-        """The batch of an `opening_entry` is written, and noted with `add_next`."""
+        """Begin the transaction of an `opening_entry`, once its batch is written and noted with `add_next`."""
         entry.current_txn_first_offset = first_offset
         entry.encode()
         self.begin_transaction(first_offset, entry.producer_id)
@@ -252,7 +252,7 @@ class ProducerStateManager:
         self._unstable.begin(first_offset, producer_id)
 
     def complete_txn(self, completed: CompletedTxn) -> None:
-        """A marker has been written: the transaction is decided, but unstable until the marker is replicated.
+        """End a transaction whose marker has been written. It stays unstable until the marker is replicated.
 
         Raises LogError when no such transaction is open.
         """
@@ -263,7 +263,7 @@ class ProducerStateManager:
             )
 
     def on_high_watermark_updated(self, high_watermark: int) -> None:
-        """Transactions whose marker is below the high watermark are stable."""
+        """Count the transactions whose marker is below the high watermark as stable."""
         if self._unstable is not None:
             self._unstable.remove_unreplicated(high_watermark)
 
@@ -376,7 +376,7 @@ class ProducerStateManager:
             insort(self._snapshots, offset)
 
     def replace_snapshots(self, snapshots: Mapping[int, bytes]) -> None:
-        """These take the place of all from the first of them on, which is written last. Forgets the state."""
+        """Replace all snapshots from the first of these on, and forget the state. The first is written last."""
         for offset in [each for each in self._snapshots if each >= min(snapshots)]:
             self.delete_snapshot(offset)
         for offset in sorted(snapshots, reverse=True):
@@ -485,5 +485,5 @@ class ProducerStateManager:
         return True
 
     def update_directory(self, directory: str | os.PathLike[str]) -> None:
-        """The partition directory has been renamed."""
+        """Use the new path of a partition directory that has been renamed."""
         self.directory = os.fspath(directory)

@@ -6,8 +6,10 @@ from collections import deque
 
 
 class UnstableTransactions:
-    """Those that are open, and those that have ended with a marker that is not below the high watermark yet. The owner
-    makes one with the log's first transaction: most logs never have any."""
+    """A log's transactions that are open, or have ended with a marker that is not below the high watermark yet.
+
+    The owner makes one with the log's first transaction: most logs never have any.
+    """
 
     __slots__ = ("_ongoing", "_unreplicated")
 
@@ -36,7 +38,7 @@ class UnstableTransactions:
 
     @property
     def oldest_producer(self) -> int | None:
-        """Whose the oldest open one is."""
+        """The producer id of the oldest open transaction."""
         return next(iter(self._ongoing.values()), None)
 
     def first_offset_of_others(self, producer_id: int) -> int | None:
@@ -53,7 +55,7 @@ class UnstableTransactions:
             self._ongoing = dict(sorted(self._ongoing.items()))
 
     def end(self, first_offset: int, marker_offset: int) -> bool:
-        """A marker has been written, after all earlier ones. False if no transaction is open from there."""
+        """End a transaction whose marker has been written after all earlier ones. False if none is open from there."""
         if self._ongoing.pop(first_offset, None) is None:
             return False
         ended = self._unreplicated
@@ -63,6 +65,6 @@ class UnstableTransactions:
         return True
 
     def remove_unreplicated(self, offset: int) -> None:
-        """Those that have ended with a marker below `offset` are stable."""
+        """Forget the transactions that have ended with a marker below `offset`, which are stable now."""
         while self._unreplicated and self._unreplicated[0][1] < offset:
             self._unreplicated.popleft()

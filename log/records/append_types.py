@@ -141,6 +141,8 @@ def refused(records: Buffer | UpConverted, error: Exception) -> CheckedBatch:
 
 
 def drop_frames(error: Exception) -> None:
-    """For an error that is kept as an outcome. Its frames and those of its causes refer to it in turn, and that cycle
-    would keep all requests of the turn until a garbage collection."""
+    """Remove the traceback and the causes of an error that is kept as an outcome.
+
+    Their frames refer to it in turn, and that cycle would keep all requests of the turn until a garbage collection.
+    """
     error.__traceback__ = error.__context__ = error.__cause__ = None

@@ -238,12 +238,15 @@ class RecordBatch(CodecAttributes):
     # Changes in place.
 
     def assign(self, base_offset: int, leader_epoch: int) -> None:
-        """What a leader assigns to every batch; the checksum stays valid. Raises TypeError over read-only bytes."""
+        """Write the base offset and leader epoch, which keeps the checksum valid.
+
+        Raises TypeError over read-only bytes.
+        """
         _ASSIGNED.pack_into(self.buffer, self.position, base_offset, self.batch_length, leader_epoch)
         self.base_offset, self.partition_leader_epoch = base_offset, leader_epoch
 
     def set_partition_leader_epoch(self, epoch: int) -> None:
-        """The checksum stays valid."""
+        """Write the leader epoch into the header. The checksum stays valid."""
         _INT32.pack_into(self._writable(), self.position + LOG_OVERHEAD, epoch)
         self.partition_leader_epoch = epoch
 

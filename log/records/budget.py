@@ -19,7 +19,9 @@ def untimed() -> int:
 
 
 class Budget:
-    """Shared by the batches of one turn or request, which are all checked against the time `now_ms`.
+    """The work that checks may still do.
+
+    The batches of one turn or request share it, and are all checked against the time `now_ms`.
 
     `bytes_left` is for scans and codecs: an expanded byte costs 1. A batch may expand to `batch_bytes`.
     `loop_bytes_left` is for the records that become objects. `now_ns` is the monotonic clock that times conversions.
@@ -51,7 +53,7 @@ class Budget:
         self.decompression_limit = decompression_limit
 
     def spend(self, cost: int) -> None:
-        """Raises TooCostlyError."""
+        """Subtract `cost` from the bytes that are left. Raises TooCostlyError if they do not suffice."""
         if cost > self.bytes_left:
             raise TooCostlyError
         self.bytes_left -= cost

@@ -96,14 +96,14 @@ class LegacyBatch(CodecAttributes):
 
     @property
     def timestamp_type(self) -> int:
-        """NO_TIMESTAMP_TYPE in magic 0."""
+        """The timestamp type, which is NO_TIMESTAMP_TYPE in magic 0."""
         if self.magic == 0:
             return NO_TIMESTAMP_TYPE
         return LOG_APPEND_TIME if self.attributes & TIMESTAMP_TYPE_MASK else CREATE_TIME
 
     @property
     def base_offset(self) -> int:
-        """Of a wrapper: the first inner offset, for which it is expanded."""
+        """The first offset. A wrapper is expanded to find it."""
         if not self.is_compressed:
             return self.last_offset
         return next(self.iter_records()).offset
@@ -298,7 +298,7 @@ def encode_wrapper(magic: int, found: Sequence[Record], codec: int, *, timestamp
 
 
 def _quirky_lz4(frame: bytes) -> bytes:
-    """Readers of magic 0 expect the header checksum over the frame's magic number too."""
+    """Give an lz4 frame the header checksum that readers of magic 0 expect, which covers its magic number too."""
     from odradek.log.records.compression.readers import xxh32
 
     return frame[:6] + bytes(((xxh32(frame[:6]) >> 8) & 0xFF,)) + frame[7:]

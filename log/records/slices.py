@@ -16,12 +16,15 @@ def let_others_run() -> None:
 
 
 def copy(target: bytearray | memoryview, to: int, source: Buffer, at: int, size: int) -> None:
-    """Cython takes 50 ns for this assignment, so compiled code calls the checked `memmove` of `slices_in_c.pxd`."""
+    """Copy `size` bytes from position `at` of `source` to position `to` of `target`.
+
+    Cython takes 50 ns for this assignment, so compiled code calls the checked `memmove` of `slices_in_c.pxd`.
+    """
     target[to : to + size] = source[at : at + size]
 
 
 def copy_bytes(target: bytearray | memoryview, to: int, content: bytes) -> None:
-    """Compiled code makes no view of `content`."""
+    """Copy `content` to position `to` of `target`. Compiled code makes no view of it."""
     target[to : to + len(content)] = content
 
 
@@ -42,7 +45,7 @@ def fixed(source: Buffer, at: int, size: int) -> int:
 
 
 def copy_of(source: Buffer, at: int, size: int) -> bytes:
-    """Compiled code makes it without a view in between."""
+    """Return a copy of `size` bytes from position `at`. Compiled code makes it without a view in between."""
     return bytes(source[at : at + size])
 
 
@@ -52,11 +55,11 @@ def put_fixed(target: bytearray | memoryview, to: int, value: int, size: int) ->
 
 
 def is_writable(buffer: Buffer) -> bool:
-    """Compiled code asks without making a view."""
+    """Whether the buffer can be written. Compiled code asks without making a view."""
     return not memoryview(buffer).readonly
 
 
 def copy_all(target: bytearray, source: Buffer) -> int:
-    """To the start of `target`. Returns the size. Compiled code makes no view of `source`."""
+    """Copy `source` to the start of `target`, and return its size. Compiled code makes no view of `source`."""
     memoryview(target)[: len(source)] = source
     return len(source)

@@ -16,7 +16,7 @@ HISTORY_MARK = "unproven-history"
 
 
 def read_history_mark(log: PartitionLog) -> str | None:
-    """The reason that the file gives. Raises `StorageError`."""
+    """Return the reason that the file gives, or None if it is missing or void. Raises `StorageError`."""
     if not log.notes.has_history_mark:
         return None
     lines = log.reading(lambda: read_checked(os.path.join(log.directory, HISTORY_MARK)))
@@ -24,7 +24,7 @@ def read_history_mark(log: PartitionLog) -> str | None:
 
 
 def store_history_mark(log: PartitionLog, reason: str | None) -> None:
-    """Durably; None removes the file. Raises `StorageError`."""
+    """Store the reason durably with the log's end offset. None removes the file. Raises `StorageError`."""
     if reason == read_history_mark(log) and log.notes.has_history_mark == (reason is not None):
         return
     with log.io(f"marking the history of {log.topic_partition}"), log.files_lock:

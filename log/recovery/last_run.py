@@ -38,7 +38,10 @@ class StoppedLog(NamedTuple):
 
 
 def note_loaded(log: PartitionLog) -> None:
-    """Before retention and the cleaner start. They may change the log before the broker has registered."""
+    """Remember the log's end offset, size and fingerprint as loaded.
+
+    Call it before retention and the cleaner start, which may change the log before the broker has registered.
+    """
     log.notes.as_loaded = _as_loaded(log)
 
 
@@ -47,7 +50,7 @@ def _as_loaded(log: PartitionLog) -> tuple[int, int, int]:
 
 
 def write_clean_stop(directory: str, broker_epoch: int, doubts: Mapping[PartitionLog, int]) -> None:
-    """For closed logs. Raises `OSError`."""
+    """Record the end offset, size, fingerprint and doubt of each closed log. Raises `OSError`."""
     lines = [
         " ".join(map(str, (*log.topic_partition, log.log_end_offset, log.size, _fingerprint(log), int(doubt))))
         for log, doubt in doubts.items()
@@ -56,7 +59,7 @@ def write_clean_stop(directory: str, broker_epoch: int, doubts: Mapping[Partitio
 
 
 def read_clean_stop(directory: str, broker_epoch: int | None) -> dict[TopicPartition, StoppedLog]:
-    """Empty if the file is missing, unreadable or of another broker epoch."""
+    """Read the logs of the last clean stop. Empty if the file is missing, unreadable or of another broker epoch."""
     lines = _lines(directory, CLEAN_STOP_FILE)
     if lines[:1] != [str(broker_epoch)]:
         return {}
@@ -70,13 +73,13 @@ def stop_zxid(directory: str) -> int | None:
 
 
 def forget_clean_stop(directory: str) -> None:
-    """Raises `OSError`."""
+    """Delete the record of the last clean stop durably. Raises `OSError`."""
     if unlink_if_exists(os.path.join(directory, CLEAN_STOP_FILE)):
         fsync_directory(directory)
 
 
 def write_losses(directory: str, lost: Collection[TopicPartition]) -> None:
-    """Raises `OSError`."""
+    """Store the partitions that have lost records, or delete the file if there are none. Raises `OSError`."""
     path = os.path.join(directory, LOSSES_FILE)
     if lost:
         write_checked(path, [f"{topic} {number}" for topic, number in sorted(lost)])
@@ -116,7 +119,10 @@ def _lines(directory: str, name: str) -> list[str]:
 
 
 def _fingerprint(log: PartitionLog) -> int:
-    """Of what a restart keeps: it drops a last leader epoch without records."""
+    """A checksum of the topic id, log start offset and leader epochs.
+
+    It leaves out a last epoch without records, which a restart drops.
+    """
     end = log.log_end_offset
     epochs = [tuple(entry) for entry in log.leader_epoch_cache.entries if entry.start_offset < end]
     return crc32c(repr((log.topic_id, log.log_start_offset, epochs)).encode())

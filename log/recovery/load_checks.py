@@ -44,7 +44,7 @@ _CUT_PAGES = 4
 
 
 class LoadChecks:
-    """For one directory, whose segments are added to `segments` in order."""
+    """Checks the flushed segments of one directory, which are added to `segments` in order."""
 
     def __init__(
         self, directory: str, config: LogConfig, env: LogEnvironment, segments: LogSegments, epochs: LeaderEpochCache
@@ -86,7 +86,10 @@ class LoadChecks:
         self._apply(segment, self._check(segment, end_offset, seal))
 
     def check_last(self, segment: LogSegment, recovery_point: int, names: Collection[str]) -> bool:
-        """Returns whether its end was cut. Other damage closes the segment and stays, also in a flushed last batch."""
+        """Check the log's last segment, and return whether its end was cut.
+
+        Other damage closes the segment and stays, also in a flushed last batch.
+        """
         base, end = segment.base_offset, None
         with suppress(CorruptRecordError, CorruptIndexError):
             end = segment.read_next_offset()
@@ -124,7 +127,7 @@ class LoadChecks:
         return is_cut
 
     def check_unreadable(self, segment: LogSegment, recovery_point: int) -> bool:
-        """In place of a recovery that has met a read error. Returns whether the end of the log was cut."""
+        """Check a segment whose recovery has met a read error. Returns whether the end of the log was cut."""
         following = self._segments.higher(segment.base_offset)
         segment.become_inactive()
         segment.records.dirty = True
@@ -138,7 +141,7 @@ class LoadChecks:
         return False
 
     def record(self, log: PartitionLog) -> None:
-        """Raises `StorageError`."""
+        """Give the opened log the damage that was found, and the notes on its marker files. Raises `StorageError`."""
         log.damage = self._recorded
         names = file_names(self._directory)
         log.notes.has_history_mark = HISTORY_MARK in names
@@ -221,7 +224,10 @@ def _size_of(check: SegmentCheck) -> int:
 
 
 def _shows_changed_offset(segment: LogSegment, whole: SegmentCheck, bounded: SegmentCheck) -> bool:
-    """Without damage, only a last batch that does not continue the one before it can have moved."""
+    """Whether the two checks show that a batch's base offset has changed.
+
+    Without damage, only a last batch that does not continue the one before it can have moved.
+    """
     if whole.damage:
         return len(bounded.intact) >= len(whole.intact)
     file, position = segment.records.open(), _size_of(bounded)

@@ -158,7 +158,7 @@ def _stored_topic_id(directory: str, parent: str) -> bytes | None:
 
 @dataclass
 class _Loader:
-    """One run over one directory. The methods stand in the order of the steps."""
+    """Loads one partition directory. The methods stand in the order of the steps."""
 
     directory: str
     tp: TopicPartition
@@ -181,7 +181,10 @@ class _Loader:
         self.gap_offset: int | None = None
 
     def load(self) -> tuple[Loaded, int, int, LogOffsetMetadata]:
-        """(what the files say of the start, log start offset, recovery point, log end offset)."""
+        """Load the log.
+
+        Returns what the files say of the start, the log start offset, the recovery point and the end.
+        """
         stored_start = read_start(self.directory) if self.config.remote_storage_enable and not self.deleting else None
         if stored_start is not None and stored_start > self.options.log_start_offset:
             self.options = replace(self.options, log_start_offset=stored_start)
@@ -231,7 +234,10 @@ class _Loader:
         )
 
     def _is_rewritten(self, end: int) -> bool:
-        """For a start beyond the end, the last batches are asked too, since their epochs cannot be lost."""
+        """Whether records of a later leader epoch lie below the stored start, which makes it void.
+
+        For a start beyond the end, the last batches are asked too, since their epochs cannot be lost.
+        """
         last = max((each.base_offset for each in self.segments if each.size), default=end)
         batches = batch_epochs(self.segments, last, end) if last < end < self.stored_start else ()
         if any(epoch > self.start_epoch for epoch, _ in batches):
@@ -247,7 +253,10 @@ class _Loader:
             logger.warning("%s: the leader epoch checkpoint did not match the log, and has been rebuilt", self.tp)
 
     def _start_by_epochs(self, first_base_offset: int) -> int:
-        """For a tiered log without its own checkpoint. Either it has all its segments, or that file was lost."""
+        """Find the start of a tiered log without its own checkpoint, from its leader epochs.
+
+        Either it has all its segments, or that file was lost.
+        """
         earliest = self.epochs.earliest_entry
         return first_base_offset if earliest is None else min(first_base_offset, earliest.start_offset)
 
@@ -358,7 +367,7 @@ class _Loader:
     # ---- recovery
 
     def _recover(self) -> tuple[int, int]:
-        """(recovery point, log end offset), after recovering what is not known to be flushed."""
+        """Recover what is not known to be flushed, and return the recovery point and the log end offset."""
         if self.options.clean and len(self.segments):
             self._check_clean_end()
         options = self.options
@@ -373,7 +382,10 @@ class _Loader:
         return (end if options.clean else min(options.recovery_point, end)), end
 
     def _check_clean_end(self) -> None:
-        """A clean stop leaves the end at the recovery point. A shorter log may end in the middle of a batch."""
+        """Treat the stop as unclean if the log ends below its recovery point.
+
+        A clean stop leaves the end at the recovery point. A shorter log may end in the middle of a batch.
+        """
         options = self.options
         end = self.segments.active.base_offset
         with suppress(CorruptRecordError):

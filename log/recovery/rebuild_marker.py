@@ -19,13 +19,13 @@ _SUFFIX = ".rebuild" + DELETED_SUFFIX
 
 
 def begin_rebuild(directory: str, base_offset: int) -> None:
-    """Call this before any index of the segment is created or changed."""
+    """Create the segment's marker durably. Call this before any index of the segment is created or changed."""
     watched_close(watched(fs.open, offset_file(directory, base_offset, _SUFFIX), os.O_WRONLY | os.O_CREAT, 0o666))
     fsync_directory(directory)
 
 
 def end_rebuild(directory: str, base_offset: int) -> None:
-    """Call this after the indexes are flushed."""
+    """Remove the segment's marker. Call this after the indexes are flushed."""
     fsync_directory(directory)  # the transaction index may be a new file
     unlink_if_exists(offset_file(directory, base_offset, _SUFFIX))
 

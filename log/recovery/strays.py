@@ -58,7 +58,10 @@ class _Batch(NamedTuple):
 
 
 class StrayReview:
-    """`inspect` each log directory, `plan`, then `apply_rename` for each step. Only the last changes anything."""
+    """Decides which `-stray` and `-future` directories to rename.
+
+    `inspect` each log directory, `plan`, then `apply_rename` for each step. Only the last changes anything.
+    """
 
     def __init__(self, find_assignment: FindAssignment, chance: Chance) -> None:
         self._find_assignment = find_assignment

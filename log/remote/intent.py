@@ -47,7 +47,10 @@ class Divergence(NamedTuple):
 
 @dataclass(frozen=True)
 class Intent:
-    """Names are doomed before the manifest drops them. The manifest's position is noted after its commit."""
+    """What a partition's leaders are uploading, have doomed, and have last committed.
+
+    Names are doomed before the manifest drops them. The manifest's position is noted after its commit.
+    """
 
     serial: int = 0
     """Rises with each write, so that no version of the object recurs."""
@@ -79,7 +82,7 @@ class Intent:
     holes: tuple[Hole, ...] = ()
 
     def after(self, manifest: Manifest) -> Intent:
-        """Once `manifest` is committed."""
+        """Return the intent as it is once `manifest` is committed."""
         listed = manifest.names
         return replace(
             self,
@@ -99,7 +102,7 @@ class Intent:
         return replace(self, uploads=(), doomed=(*self.doomed, *self.uploads))
 
     def holes_in(self, manifest: Manifest) -> Iterator[range]:
-        """What has neither expired nor been uploaded again."""
+        """Yield the offsets that were given up, and have neither expired nor been uploaded again."""
         for hole in self.holes:
             left = range(max(hole.start, manifest.log_start_offset if hole.segment else manifest.end_offset), hole.stop)
             if left and Hole.of(manifest, left).segment == hole.segment:
@@ -122,12 +125,12 @@ class Intent:
         return any(each.end_offset > self.end_offset and each.name not in self.uploads for each in last)
 
     def doubting(self) -> Intent:
-        """For when nothing tells whether ZooKeeper's settings are the latest."""
+        """Return the intent with its settings doubted, for when nothing tells whether ZooKeeper's are the latest."""
         return replace(self, doubted={}, is_accepted=False)
 
     @property
     def allows_untiered(self) -> bool:
-        """False while the last settings that are not doubted have the topic tiered."""
+        """Whether the settings are not doubted, and the last ones do not have the topic tiered."""
         return self.doubted is None and self.settings.get("remote.storage.enable") != "true"
 
     def is_ahead_of(self, manifest: Manifest | None) -> bool:
@@ -143,7 +146,10 @@ class Recorded(NamedTuple):
 
 
 def load_intent(store: Store, place: Place) -> Recorded:
-    """Fields of later releases are ignored. Raises `StoreError`."""
+    """Read a partition's intent, or an empty one if it has none.
+
+    Fields of later releases are ignored. Raises `StoreError`.
+    """
     key = place.intent_key
     try:
         stored = store.get(key)
@@ -161,7 +167,7 @@ def load_intent(store: Store, place: Place) -> Recorded:
 
 
 def intent_if_intact(store: Store, place: Place) -> Intent:
-    """For readers, to whom a damaged intent says as little as none. Raises `StoreError`."""
+    """Read a partition's intent for a reader, which takes a damaged one as empty. Raises `StoreError`."""
     try:
         return load_intent(store, place).intent
     except Damaged:

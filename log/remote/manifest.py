@@ -51,7 +51,10 @@ _END = attrgetter("end_offset")
 
 @dataclass(frozen=True)
 class Manifest:
-    """Each segment begins where the one before it ends, and ends above `log_start_offset`."""
+    """A partition's segments in the store.
+
+    Each segment begins where the one before it ends, and ends above `log_start_offset`.
+    """
 
     revision: int = 0
     leader_epoch: int = UNCLAIMED
@@ -84,7 +87,7 @@ class Manifest:
 
     @property
     def names(self) -> set[str]:
-        """Of its segments."""
+        """The names of its segments."""
         return {segment.name for segment in self.segments}
 
     def position_of(self, offset: int) -> int:
@@ -97,7 +100,7 @@ class Manifest:
         return self.segments[position] if offset >= self.log_start_offset and position < len(self.segments) else None
 
     def starting_at(self, offset: int) -> Manifest:
-        """Without the segments that lie wholly below a higher log start offset."""
+        """Return it with a higher log start offset, and without the segments that lie wholly below that."""
         if offset <= self.log_start_offset:
             return self
         segments = self.segments[self.position_of(offset) :]
@@ -105,7 +108,7 @@ class Manifest:
         return replace(self, log_start_offset=offset, segments=segments, pages=pages).with_epochs(self.epochs)
 
     def ending_by(self, offset: int) -> Manifest:
-        """Without the segments that end above `offset`."""
+        """Return it without the segments that end above `offset`."""
         segments = self.segments[: self.position_of(offset)]
         pages = self.pages[: bisect_right(self.pages, offset, key=_END)]
         return replace(self, segments=segments, pages=pages).with_epochs(self.epochs)

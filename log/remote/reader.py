@@ -25,7 +25,9 @@ _ENTRY_BYTES = 256
 
 
 class Reader:
-    """Safe for several threads. Every method blocks, and raises `NotFound`, `Damaged` and `StoreError`.
+    """Reads and verifies the objects of remote segments.
+
+    Safe for several threads. Every method blocks, and raises `NotFound`, `Damaged` and `StoreError`.
 
     `NotFound` means that retention has removed the segment if the current manifest no longer names it.
     """

@@ -31,7 +31,7 @@ class Described(NamedTuple):
     epochs: Sequence[EpochEntry]
 
     def after(self, manifest: Manifest) -> Manifest:
-        """Raises as `with_segment` does."""
+        """Return the manifest with this segment and its epochs added. Raises as `with_segment` does."""
         last = manifest.epochs[-1].epoch if manifest.epochs else -1
         return manifest.with_segment(self.segment, [*manifest.epochs, *(it for it in self.epochs if it.epoch > last)])
 
@@ -47,7 +47,10 @@ def finished_index(store: Store, place: Place, name: str) -> tuple[bytes, bytes,
 
 
 def describe(store: Store, place: Place, name: str, now_ms: int) -> Described | None:
-    """Reads and verifies all its objects. None unless it is whole and has records. Raises `StoreError`."""
+    """Describe a segment by reading and verifying all its objects.
+
+    None unless it is whole and has records. Raises `StoreError`.
+    """
     base, found = base_offset_of(name), finished_index(store, place, name)
     if base is None or found is None:
         return None
@@ -111,7 +114,10 @@ class Rebuild:
     recorded: Recorded
 
     def write(self, store: Store, chance: Chance) -> None:
-        """Raises `Conflict` if a leader has written meanwhile, and `StoreError`."""
+        """Write the rebuilt manifest and its intent.
+
+        Raises `Conflict` if a leader has written meanwhile, and `StoreError`.
+        """
         intent, version = self.recorded
         if self.gaps:
             intent = intent.with_holes(self.manifest, [*intent.holes_in(self.manifest), *self.gaps])
@@ -124,7 +130,10 @@ class Rebuild:
 
 
 def plan_rebuild(store: Store, place: Place, now_ms: int) -> Rebuild:
-    """Changes nothing. Downloads the segments that the present manifest does not describe. Raises `StoreError`."""
+    """Work out a new manifest from the partition's objects, and change nothing.
+
+    It downloads the segments that the present manifest does not describe. Raises `StoreError`.
+    """
     names = store.folders(place.data_prefix)
     before: Manifest | None
     is_damaged = False
@@ -209,12 +218,15 @@ class _Chain:
 
 
 def _is_finished(store: Store, place: Place, name: str) -> bool:
-    """False for a segment whose deletion has begun, which an outdated manifest does not know."""
+    """Whether the segment has its index and snapshot.
+
+    That is false once its deletion has begun, which an outdated manifest does not know.
+    """
     return {place.key(name, INDEX_FILE), place.key(name, SNAPSHOT_FILE)}.issubset(store.keys(place.key(name)))
 
 
 def _reaching(manifest: Manifest, offset: int) -> Manifest:
-    """With offsets that have no records up to `offset`, as compaction leaves them."""
+    """Extend the manifest up to `offset` with offsets that have no records, as compaction leaves them."""
     if not manifest.segments:
         return replace(manifest, log_start_offset=offset)
     last = manifest.segments[-1]

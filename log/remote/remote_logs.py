@@ -48,7 +48,7 @@ class RemoteLog:
 
 
 class RemoteLogs:
-    """One for each broker. Safe for several threads; no method blocks."""
+    """The `RemoteLog` of each of a broker's partitions. It is safe for several threads, and no method blocks."""
 
     def __init__(self, store: Store, cluster_id: str, index_cache_bytes: int = INDEX_CACHE_BYTES) -> None:
         self.store = store
@@ -59,13 +59,13 @@ class RemoteLogs:
         self._topics: dict[str, str] = {}
 
     def place_of(self, log: PartitionLog) -> Place:
-        """Raises `StoreError` if the log has no topic id yet."""
+        """The log's place in the store. Raises `StoreError` if the log has no topic id yet."""
         if log.topic_id is None:
             raise StoreError(f"{log.topic_partition} has no topic id, which tiered storage requires")
         return Place(self.cluster_id, log.topic_partition.topic, log.topic_id, log.topic_partition.partition)
 
     def of(self, log: PartitionLog) -> RemoteLog:
-        """Raises as `place_of` does."""
+        """Return the log's `RemoteLog`, which is created at the first call. Raises as `place_of` does."""
         place = self.place_of(log)
         with self._lock:
             if place not in self._logs:

@@ -47,7 +47,7 @@ def encode_index(index: SegmentIndex) -> bytes:
 
 
 def decode_index(data: bytes) -> SegmentIndex:
-    """Raises `Damaged` for a wrong length. Only the manifest's checksum shows other damage."""
+    """Parse an index object. Raises `Damaged` for a wrong length. Only the manifest's checksum shows other damage."""
     end = _COUNT.size + int.from_bytes(data[: _COUNT.size]) * _CHUNK.size
     if end > len(data) or (len(data) - end) % txn_index.ENTRY.size:
         raise Damaged("an index is truncated")

@@ -27,7 +27,10 @@ CHUNK_BYTES = 1 << 20
 
 
 class Upload:
-    """Call `add` for each part, then `finish`. Both raise `StoreError`, and can then be repeated with the same data."""
+    """The upload of one remote segment.
+
+    Call `add` for each part, then `finish`. Both raise `StoreError`, and can then be repeated with the same data.
+    """
 
     def __init__(
         self, store: Store, place: Place, base_offset: int, leader_epoch: int, chance: Chance, name: str = ""
@@ -80,7 +83,10 @@ class Upload:
         return chunks
 
     def finish(self, end_offset: int, aborted: Iterable[AbortedTxn], snapshot: bytes, now_ms: int) -> Segment:
-        """`snapshot` is the producer snapshot at `end_offset`. Of `aborted`, those with a marker here are kept."""
+        """Write the index and the snapshot, and return the segment for the manifest.
+
+        `snapshot` is the producer snapshot at `end_offset`. Of `aborted`, those with a marker here are kept.
+        """
         if end_offset < self._next_offset:
             raise CorruptRecordError(f"offset {self._next_offset - 1} lies in a segment that ends before {end_offset}")
         kept = tuple(txn for txn in aborted if self._base_offset <= txn.last_offset < end_offset)

@@ -72,7 +72,10 @@ class BatchScan:
         """The numbers of the pages that the disk could not read."""
 
     def __iter__(self) -> Iterator[Intact | Broken]:
-        """In the order of the file. Raises what `read` raises, apart from read errors."""
+        """Yield the intact batches and the broken parts in file order.
+
+        Raises what `read` raises, except read errors.
+        """
         position, following, reason = 0, self._offsets.start, ""
         for found in self._judged():
             if isinstance(found, str):
@@ -89,7 +92,10 @@ class BatchScan:
             yield Broken(range(position, self._size), range(following, self._offsets.stop), reason)
 
     def _judged(self) -> Iterator[Intact | str]:
-        """Only the next batch shows that an offset or an epoch is too high, so each is held back for one step."""
+        """Yield each batch whose offset and epoch fit its neighbours, or else the reason.
+
+        Only the next batch shows that an offset or an epoch is too high, so each is held back for one step.
+        """
         following, epoch = self._offsets.start, self._epoch_at(self._offsets.start - 1)
         held: Intact | None = None
         for found in self.checksummed():
@@ -115,7 +121,10 @@ class BatchScan:
             yield self._with_its_epoch(held, epoch, None)
 
     def _with_its_epoch(self, found: Intact, earlier: int | None, later: int | None) -> Intact | str:
-        """An epoch that only the leader epoch file contradicts is taken for a fault of that file."""
+        """Return the batch if its leader epoch fits, or else the reason.
+
+        An epoch that only the leader epoch file contradicts is taken for a fault of that file.
+        """
         epoch = found.batch.partition_leader_epoch
         if epoch in (earlier, later, -1):
             return found
@@ -171,8 +180,11 @@ class BatchScan:
         return position == self._size or int.from_bytes(head[:8]) in self._offsets or not any(head)
 
     def _next_batch(self, damaged: int) -> int:
-        """Where the length says, if a batch or the end is there. A batch that is searched for may be part of a
-        record's value, so it counts only if another one, or the end of the file, follows it."""
+        """Find the position of the first batch after a damaged one.
+
+        That is where the length says, if a batch or the end is there. A batch that is searched for may be part of a
+        record's value, so it counts only if another one, or the end of the file, follows it.
+        """
         size = _size_of(self._bytes(damaged, LOG_OVERHEAD))
         if size > LOG_OVERHEAD and (damaged + size == self._size or self._end_of_batch(damaged + size) is not None):
             return damaged + size
@@ -190,7 +202,7 @@ class BatchScan:
         return None if isinstance(found, str) else found.end
 
     def _bytes(self, position: int, size: int) -> memoryview:
-        """Fewer at the end of the file."""
+        """Read `size` bytes at `position`, or fewer at the end of the file."""
         at, size = position - self._chunk_start, min(size, self._size - position)
         if size <= 0:
             return memoryview(b"")
@@ -212,7 +224,7 @@ def intact_in(records: FileRecords, base_offset: int) -> Iterator[Intact]:
 
 
 def first_offset_of(batch: RecordBatch | LegacyBatch) -> int:
-    """An old format's wrapper has it only inside."""
+    """The first offset of a batch of any format. An old format's wrapper has it only inside."""
     return batch.base_offset if batch.magic == 2 else next(iter_keys(batch, STORED_DECOMPRESSION_LIMIT))[0]
 
 

@@ -52,7 +52,10 @@ class CheckedRanges:
         self._written, self.renew_ns = (*self._written[-1:], new), now_ns + VALID_NS // 2
 
     def add(self, new: Checked) -> None:
-        """It replaces a range that it contains, or else the one that has not grown for longest."""
+        """Add a verified range.
+
+        It replaces a range that it contains, or else the one that has not grown for longest.
+        """
         others = [each for each in self._verified if each.offsets.start not in new.offsets or each.reach > new.reach]
         self._verified = (*others[1 - MAX_VERIFIED :], new)
 
@@ -69,7 +72,7 @@ class CheckedRanges:
 
     @contextmanager
     def running(self, positions: range) -> Iterator[None]:
-        """Around a check, so that other readers of these bytes can wait for its result."""
+        """Mark the positions as being checked inside the block, so that their other readers can wait for the result."""
         own = positions, threading.Event()
         self._running = (*(each for each in self._running if not each[1].is_set()), own)
         try:
@@ -78,7 +81,7 @@ class CheckedRanges:
             own[1].set()
 
     def wait_for_check(self, position: int, path: str) -> bool:
-        """Whether another thread was checking this position of the file."""
+        """Wait for another thread that is checking this position of the file. Returns whether there was one."""
         for positions, done in self._running:
             if position in positions and not done.is_set():
                 return watched_read(_wait_for_read, path, done)
@@ -86,5 +89,5 @@ class CheckedRanges:
 
 
 def _wait_for_read(_: str, done: threading.Event) -> bool:
-    """If a check-ahead hangs, this is the only call that a client waits for."""
+    """Wait for another thread's check. If a check-ahead hangs, this is the only call that a client waits for."""
     return done.wait()

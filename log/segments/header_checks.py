@@ -35,7 +35,10 @@ def check_batches(
     *,
     checksums: bool,
 ) -> Walked:
-    """See `FileRecords.check_order`. With `checksums`, all bytes before `until` are read."""
+    """Check batch headers as `FileRecords.check_order` describes.
+
+    With `checksums`, all bytes before `until` are read.
+    """
     order = Order(positions.start, positions.stop, until, -1, offsets.start, offsets.stop, stop)
     needed = order.follow(Chunk(b""), 0, checksums, epoch_at)
     while needed:

@@ -21,7 +21,7 @@ class OffsetPosition(NamedTuple):
 
 
 class OffsetIndex(SparseIndex[OffsetPosition]):
-    """The entry of an empty index is (base offset, 0)."""
+    """A segment's index from offsets to file positions. The entry of an empty index is (base offset, 0)."""
 
     __slots__ = ()
 

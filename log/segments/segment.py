@@ -69,7 +69,10 @@ class SegmentRead:
 
 
 class LogSegment:
-    """`created_ms` is the wall clock when this object was made; `jitter_ms` shortens `segment.ms`."""
+    """A `.log` file with its indexes.
+
+    `created_ms` is the wall clock when this object was made; `jitter_ms` shortens `segment.ms`.
+    """
 
     __slots__ = (
         "_directory",
@@ -203,7 +206,10 @@ class LogSegment:
         return self.first_batch_timestamp
 
     def last_batch_timestamp(self) -> int:
-        """From its header; -1 if there is none. Raises `CorruptRecordError` and `CorruptIndexError`."""
+        """The max timestamp of the last batch, or -1 without one.
+
+        Raises `CorruptRecordError` and `CorruptIndexError`.
+        """
         if not self.size:
             return -1
         last = max(self.records.walk(min(self.offset_index.last_entry().position, self.size)), default=None)
@@ -271,7 +277,7 @@ class LogSegment:
         self.window = leader_epoch, size, timestamp, self.base_offset + MAX_RELATIVE_OFFSET
 
     def close_window(self) -> None:
-        """Something that the window rests on has changed."""
+        """Drop the result of `open_window`, because something that it rests on has changed."""
         self.window = _CLOSED
 
     # ---- appending
@@ -363,7 +369,10 @@ class LogSegment:
         return self.size if found is None else found.position
 
     def _batches_from(self, position: int) -> Iterator[memoryview]:
-        """In a damaged segment, all intact ones; some may then come twice."""
+        """Yield the batches from `position` on.
+
+        In a damaged segment, it yields all intact ones, and some may then come twice.
+        """
         if not self.broken:
             with suppress(CorruptRecordError):
                 yield from (data for _, data in self.records.batches(position, read_bytes=65536))
@@ -519,7 +528,7 @@ class LogSegment:
         self.time_index.grow_to_maximum()
 
     def become_inactive(self) -> None:
-        """Closing time index entry; indexes and log cut to what they hold. The segment is sealed."""
+        """Seal the segment: add the closing time index entry, and cut the indexes and the log to what they hold."""
         self.add_closing_time_entry()
         self.offset_index.seal()
         self.time_index.seal()
@@ -542,7 +551,10 @@ class LogSegment:
         return wrote
 
     def close(self) -> None:
-        """Closing time index entry, indexes and log cut to what they hold; the log is fsynced unless it is blank."""
+        """Close the files, after adding the closing time index entry and cutting them to what they hold.
+
+        The log is fsynced unless it is blank.
+        """
         self.window, self.checked = _CLOSED, CheckedRanges()
         if self._max_timestamp is not None:
             self.add_closing_time_entry()
@@ -571,7 +583,7 @@ class LogSegment:
         self.txn_index.rename(self._path(TXN_INDEX_SUFFIX))
 
     def moved(self, directory: str) -> None:
-        """The partition directory has been renamed."""
+        """Use the new path of a partition directory that has been renamed."""
         self._directory = directory
         self.records.moved(self._path(LOG_SUFFIX))
         self.offset_index.moved(self._path(INDEX_SUFFIX))

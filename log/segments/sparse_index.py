@@ -30,8 +30,11 @@ else:
 
 
 class SparseIndex(_Storage, Generic[E]):
-    """`_ENTRY` is the layout of an entry, `_FIRST` that of its first integer; the second is an int32. Subclasses say
-    what they mean: `_made` makes the entry, `_none` is what an empty index answers."""
+    """An index whose entries are two integers, the first of which increases.
+
+    `_ENTRY` is the layout of an entry, `_FIRST` that of its first integer; the second is an int32. Subclasses say what
+    they mean: `_made` makes the entry, `_none` is what an empty index answers.
+    """
 
     __slots__ = ("_last",)
 

@@ -22,7 +22,7 @@ class TimestampOffset(NamedTuple):
 
 
 class TimeIndex(SparseIndex[TimestampOffset]):
-    """The entry of an empty index is (-1, base offset)."""
+    """A segment's index from timestamps to offsets. The entry of an empty index is (-1, base offset)."""
 
     __slots__ = ()
 
@@ -38,7 +38,7 @@ class TimeIndex(SparseIndex[TimestampOffset]):
 
     @property
     def is_full(self) -> bool:
-        """One slot is kept for the closing entry."""
+        """Whether only the slot for the closing entry is left."""
         return self.entries >= self.max_entries - 1
 
     def maybe_append(self, timestamp: int, offset: int, *, skip_full_check: bool = False) -> None:

@@ -101,7 +101,7 @@ class TransactionIndex(MovableFile):
 
     @property
     def may_have_entries(self) -> bool:
-        """Does not read the file. Lock-free: see `revision`."""
+        """Whether the index has entries, or has not been read yet. This reads no file. Lock-free: see `revision`."""
         return self._sums is None or self._size > 0
 
     @property
@@ -179,7 +179,7 @@ class TransactionIndex(MovableFile):
                 self._dirty = False
 
     def reopen(self) -> None:
-        """The file has been replaced or cut."""
+        """Forget what was read of the file, which has been replaced or cut."""
         with self._lock:
             self._sums = None
             TransactionIndex.revision = object()

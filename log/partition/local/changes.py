@@ -20,13 +20,13 @@ ANYTHING: Final = 2
 
 
 class Watcher(Protocol):
-    """Its methods are called under any locks, so they wait for nothing."""
+    """A subscriber to a partition's changes. Its methods are called under any locks, so they wait for nothing."""
 
     def mark(self) -> None:
-        """The watch has ended, and a read may now find records or an error."""
+        """Take note that the watch has ended, and that a read may now find records or an error."""
 
     def note(self) -> None:
-        """The watch goes on, but the next response has to report other offsets."""
+        """Take note that the next response has to report other offsets. The watch goes on."""
 
 
 _NOBODY: Final[dict[Watcher, None]] = {}
@@ -46,7 +46,7 @@ class Changes:
         self.newest: Newest | None = None
 
     def watch(self, watcher: Watcher, reads_to_end: bool) -> None:
-        """Call it before the read."""
+        """Subscribe a watcher to the log's end, or to its committed records. Call it before the read."""
         if self.of_end is _NOBODY:
             with _FIRST_WATCH:
                 if self.of_end is _NOBODY:
@@ -55,7 +55,7 @@ class Changes:
         (self.of_end if reads_to_end else self.of_committed)[watcher] = None
 
     def announce(self, change: int = ANYTHING) -> None:
-        """Call it after the change has been made."""
+        """Tell the watchers whom a change concerns. Call it after the change has been made."""
         if change == ANYTHING:
             self.newest = None
         if self.of_end:

@@ -490,7 +490,10 @@ class LocalLog:
         return doomed
 
     def remove_all_files(self, reason: str) -> list[LogSegment]:
-        """The map keeps the segments for readers until `start_at`."""
+        """Delete the files of all segments in the background, and return the segments.
+
+        The map keeps the segments for readers until `start_at`.
+        """
         self.truncations += 1
         doomed = list(self.segments)
         logger.info("%s: deleting segments %s: %s", self.topic_partition, self.segments.base_offsets()[::-1], reason)
@@ -546,7 +549,7 @@ class LocalLog:
             self.env.on_io_error(self.parent_dir, message, error)
 
     def renamed(self, directory: str) -> None:
-        """The directory has been renamed to `directory`."""
+        """Point the log and its segments to `directory`, after its directory has been renamed."""
         self.directory = directory
         for segment in self.segments:
             segment.moved(directory)

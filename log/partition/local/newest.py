@@ -47,14 +47,14 @@ class Holder(Protocol):
 
 
 class NewestBytes:
-    """Keeps them for the logs of a broker that have begun last."""
+    """Caches the newest appends of a broker's logs. Beyond `MAX_LOGS`, the cache that began first is dropped."""
 
     def __init__(self) -> None:
         self._holders: dict[Holder, None] = {}
         self._lock = threading.Lock()
 
     def add(self, holder: Holder, is_awaited: bool, offset: int, position: int, records: Buffer, now_ns: int) -> None:
-        """The `records` from `offset` on have been written at this position of the active segment."""
+        """Cache the `records` from `offset` on, which have been written at this position of the active segment."""
         newest = holder.newest
         if newest is None or now_ns > newest.grows_until_ns or len(newest.data) + len(records) > MAX_BYTES:
             if len(records) > MAX_BYTES or not is_awaited:

@@ -48,7 +48,10 @@ MUST_WAIT: Final = FetchDataInfo(LogOffsetMetadata(-1), EMPTY_RANGE)
 
 
 class RecentReads:
-    """Of one log. Lock-free: a lost update means one check more or one check later."""
+    """The offsets at which one log was read lately, which show a reader that repeats an offset.
+
+    Lock-free: a lost update means one check more or one check later.
+    """
 
     __slots__ = ("_due", "_repeat", "_tail")
 
@@ -67,7 +70,9 @@ class RecentReads:
         return offset >= first and now_ns < until_ns
 
     def is_repeated(self, offset: int, now_ns: int, may_wait: bool) -> bool:
-        """A reader that advances replaces its last offset, so that it does not push out one that is stuck.
+        """Note a read at `offset`, and return whether it is a repeat whose records are to be checked again.
+
+        A reader that advances replaces its last offset, so that it does not push out one that is stuck.
 
         If no thread takes up a repeat within a second, reads go on without the check.
         """

@@ -82,7 +82,7 @@ class CopiesAnswered(NamedTuple):
 
     @property
     def gone_below(self) -> int:
-        """No replica has the files below this offset, and their records were committed."""
+        """The offset below which no replica has the files, and the records were committed."""
         return min(self.stored_from, self.high_watermark, *self.others_from)
 
 

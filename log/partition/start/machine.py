@@ -38,7 +38,10 @@ class Step(NamedTuple):
 
 
 def step(start: Start, event: events.Event, latest_epoch: int | None = None) -> Step:
-    """A recorded start that moves takes the log's latest leader epoch, if there is one."""
+    """Apply an event to a log's start, and return the new start with the effects that must follow.
+
+    A recorded start that moves takes the log's latest leader epoch, if there is one.
+    """
     after, effects = RULES[type(event)](start, event)
     if isinstance(event, events.Loaded):
         return Step(after, effects)
@@ -64,7 +67,9 @@ def _forget_from(start: Start, offset: int) -> Start:
 
 
 def _load(_: Start, loaded: events.Loaded) -> Step:
-    """A start beyond the end explains why the log begins where it does, but deletes nothing that the log would serve.
+    """Derive the start from what the log's directory holds.
+
+    A start beyond the end explains why the log begins where it does, but deletes nothing that the log would serve.
 
     A power cut may have taken the end of a purged log. However, the files look the same if a release that ignores the
     start has cut the log, and has then fetched records that nobody deleted.
@@ -82,11 +87,13 @@ def _load(_: Start, loaded: events.Loaded) -> Step:
 
 
 def _inherit(start: Start, left: events.Inherited) -> Step:
-    """Files that were lost since the last run, and a changed checkpoint, move the start without the leader epochs.
+    """Decide whether a start that other software has left is a deletion, passes missing files, or is unexplained.
 
-    Only a start inside a segment shows a deletion, since the files before another may have been missing in that run.
-    A run that was killed soon after a deletion has cut the epochs, but not checkpointed the start. Such a cut lies in
-    the first segment and inside an epoch, whereas an epoch file that was lost begins again at any later batch.
+    Files that were lost since the last run, and a changed checkpoint, move the start without the leader epochs.
+
+    Only a start inside a segment shows a deletion, since the files before another may have been missing in that run. A
+    run that was killed soon after a deletion has cut the epochs, but not checkpointed the start. Such a cut lies in the
+    first segment and inside an epoch, whereas an epoch file that was lost begins again at any later batch.
     """
     if left.epochs_from is not None and left.epochs_from < left.first_segment.start:
         return Step(start)  # files have gone that no deletion explains
@@ -99,7 +106,7 @@ def _inherit(start: Start, left: events.Inherited) -> Step:
 
 
 def _move(start: Start, moved: events.Moved) -> Step:
-    """The copy has followed the three offsets by events of its own."""
+    """Take over the source's start after a move, except the three offsets, which the copy has followed by itself."""
     return Step(moved.source._replace(deleted_below=start.deleted_below, recorded=start.recorded, offset=start.offset))
 
 
@@ -136,7 +143,7 @@ def _elect(start: Start, elected: events.Elected) -> Step:
 
 
 def _hear_followers(start: Start, followers: events.FollowersFetched) -> Step:
-    """An inherited start counts as a deletion only once no follower starts earlier.
+    """Count an inherited start as a deletion once no follower starts earlier.
 
     That one follower starts there too shows nothing, since it may have copied this log.
     """
@@ -156,7 +163,9 @@ def _check_deletion(start: Start, checked: events.DeletionChecked) -> Step:
 
 
 def _follow(start: Start, following: events.Following) -> Step:
-    """Release 0.6.0 stored no epoch when a follower started over. Epoch 0 is the only one that cannot be too late.
+    """After an unclean election, give epoch 0 to a recorded start that has no epoch.
+
+    Release 0.6.0 stored no epoch when a follower started over. Epoch 0 is the only one that cannot be too late.
 
     Without an unclean election there is nothing to find, and the guess could bring deleted records back.
     """
@@ -165,12 +174,18 @@ def _follow(start: Start, following: events.Following) -> Step:
 
 
 def _start_over(start: Start, started: events.StartedOver) -> Step:
-    """The start is stored at once, or the missing files would look like a loss after a kill."""
+    """Take the leader's deletion after the follower has emptied its log.
+
+    The start is stored at once, or the missing files would look like a loss after a kill.
+    """
     return _delete(start._replace(epoch=started.leader_epoch), started.deleted_below).also(Effect.STORE_NOW)
 
 
 def _ask_leader(start: Start, asked: events.LeaderAsked) -> Step:
-    """The question is stored, since the files may return before there is an answer."""
+    """Note the offset below which a follower misses files, as it asks its leader about them.
+
+    The question is stored, since the files may return before there is an answer.
+    """
     if not start.misses_files(asked.front):
         return Step(start)
     return Step(start._replace(missing_below=max(start.missing_below, asked.front.stored_from)), Effect.STORE_NOW)

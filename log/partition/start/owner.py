@@ -25,7 +25,10 @@ class HasStart(Protocol):
 
 
 def take(log: HasStart, event: Event) -> Effect:
-    """Only changes the value, and so never blocks. `PartitionLog.change_start` also carries out the log's effects."""
+    """Apply an event to the log's start, and return the effects without carrying them out.
+
+    So it never blocks. `PartitionLog.change_start` also carries out the log's effects.
+    """
     with _stepping:
         start, effects = step(before := log.start, event, log.latest_epoch)
         if start != before:

@@ -55,7 +55,7 @@ _BY_NAME = {codec.name.lower(): codec for codec in Codec} | {"uncompressed": Cod
 
 
 def codec_for(number: int) -> Codec:
-    """Raises UnknownCompressionError for a number that is not assigned."""
+    """Return the codec with this number. Raises UnknownCompressionError for a number that is not assigned."""
     try:
         return _BY_NUMBER[number]
     except KeyError:
@@ -188,7 +188,10 @@ def _compress_lz4(data: Buffer, level: int) -> bytes:
 
 
 def _lz4_block(raw: memoryview, level: int) -> bytes:
-    """As in Kafka, the default level selects the fast compressor and every other level the high-compression one."""
+    """Compress one lz4 block.
+
+    As in Kafka, the default level selects the fast compressor and every other level the high-compression one.
+    """
     mode = "default" if level == _LZ4_FAST else "high_compression"
     block: bytes = lz4.block.compress(raw, mode=mode, compression=min(level, _LZ4_HIGHEST), store_size=False)
     return block

@@ -57,7 +57,7 @@ def check_batch(records: Any, origin: AppendOrigin, config: LogConfig, budget: B
 
 
 def check_own(records: Buffer, config: LogConfig) -> CheckedBatch | None:
-    """A batch that was built in this process, so that its records need no check. None if it is refused or rebuilt."""
+    """Check a batch that was built in this process, but not its records. None if it is refused or rebuilt."""
     batch = scan(records, config.max_message_bytes, trait.EVERYTHING, _NO_WORK)
     traits = batch.traits
     if traits & _UNREADABLE or not (config.compression_type == "producer" or _keeps_codec(traits, config)):

@@ -31,7 +31,10 @@ def target_codec(source: int, config: LogConfig) -> Codec:
 def rebuild(
     sent: RecordBatch, size: int, max_timestamp: int, in_sequence: bool, config: LogConfig, budget: Budget
 ) -> CheckedBatch:
-    """The checked records of `sent` expand to `size` bytes. `in_sequence`: their offset deltas count up from 0."""
+    """Build a new batch of the checked records of `sent`, as the topic stores it.
+
+    They expand to `size` bytes. With `in_sequence`, their offset deltas count up from 0.
+    """
     began_ns = budget.now_ns()
     builder = _builder(sent.codec, size, config, budget)
     builder.producer_id = sent.producer_id

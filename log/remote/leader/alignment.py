@@ -23,9 +23,9 @@ logger = logging.getLogger("log.remote.leader.alignment")
 
 
 def align(writer: ManifestWriter, reader: Reader, common: int) -> None:
-    """Afterwards the manifest holds only the leader's records, and reaches its local log. Raises as `commit` does.
+    """Change the manifest so that it holds only the leader's records, and reaches its local log.
 
-    The two have the same history below `common`.
+    The two have the same history below `common`. Raises as `commit` does.
     """
     leadership, manifest = writer.leadership, writer.manifest
     log = leadership.log
@@ -61,13 +61,16 @@ def align(writer: ManifestWriter, reader: Reader, common: int) -> None:
 
 
 def give_up(writer: ManifestWriter) -> None:
-    """Before the manifest's end goes back: a replica may have left the offsets up to there to the store."""
+    """Record the manifest's end as given up, before that end goes back.
+
+    A replica may have left the offsets up to there to the store.
+    """
     if writer.manifest.end_offset > writer.intent.given_up_below:
         writer.record(replace(writer.intent, given_up_below=writer.manifest.end_offset))
 
 
 def new_upload(writer: ManifestWriter, base_offset: int) -> Upload:
-    """One that is recorded, so that its objects may be deleted if it fails."""
+    """Begin an upload, and record it in the intent so that its objects may be deleted if it fails."""
     upload = Upload(writer.remote.store, writer.remote.place, base_offset, writer.leadership.epoch, writer.chance)
     writer.begin(upload.name)
     return upload

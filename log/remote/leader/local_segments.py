@@ -89,7 +89,10 @@ def upload_lag_ms(log: PartitionLog, manifest: Manifest) -> int:
 
 @contextmanager
 def _reading(leadership: Leadership) -> Iterator[None]:
-    """A log that was truncated or deleted after the leadership ended must not take its directory offline."""
+    """Translate the errors of a read of the local log, or raise `Deposed` if the leadership has ended.
+
+    A log that was truncated or deleted after the leadership ended must not take its directory offline.
+    """
     try:
         yield
     except (EOFError, CorruptRecordError, CorruptIndexError) as error:

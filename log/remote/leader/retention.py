@@ -40,10 +40,11 @@ class Span(NamedTuple):
 
 
 def apply_local_retention(log: PartitionLog, remote: RemoteLog, is_in_use: Callable[[], bool]) -> int:
-    """On every replica. Returns the number of segments deleted. Raises `StoreError` and `StorageError`.
+    """Delete the local segments that are uploaded and past local retention, and return their number.
 
-    The manifest is read first, also by the leader that wrote it: a later leader may have cut it. That can take long,
-    so `is_in_use` then says whether the log is still open.
+    Every replica does this. The manifest is read first, also by the leader that wrote it: a later leader may have cut
+    it. That can take long, so `is_in_use` then says whether the log is still open. Raises `StoreError` and
+    `StorageError`.
     """
     with log.io(f"applying local retention to {log.topic_partition}"), log.lock:
         has_expired = bool(_uploaded(log, lambda: log.log_end_offset))
@@ -114,7 +115,10 @@ def _check_objects(remote: RemoteLog, segment: Segment) -> None:
 def apply_total_retention(
     leadership: Leadership, manifest: Manifest | None, may_delete: Callable[[LogConfig], bool]
 ) -> bool:
-    """On the leader, without the store. Returns whether the log start offset has moved. Raises `StorageError`."""
+    """Apply `retention.*` over both tiers, and return whether the log start offset has moved.
+
+    The leader does this, without a request to the store. Raises `StorageError`.
+    """
     log = leadership.log
     config, now_ms = log.config, log.env.clock.wall_ms()
     if not (config.remote_storage_enable and config.delete) or max(config.retention_bytes, config.retention_ms) < 0:
@@ -220,7 +224,10 @@ def _expired(log: PartitionLog) -> list[LogSegment]:
 
 
 def _local_from_ms(config: LogConfig, segment: LogSegment) -> int:
-    """By its timestamp alone, a record dated ahead would keep all later segments on the disk."""
+    """The time from which a segment's local retention counts.
+
+    By its timestamp alone, a record dated ahead would keep all later segments on the disk.
+    """
     if config.retains_from_arrival and config.local_retention_ms < 0:
         return segment.modified_ms
     return min(segment.largest_timestamp, segment.modified_ms)

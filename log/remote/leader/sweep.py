@@ -21,7 +21,7 @@ _KEYS_AT_ONCE = 1_000
 
 
 def displaced_retention_ms(config: LogConfig) -> float:
-    """Displaced segments may be a topic's whole history, so they do not go before its retention time."""
+    """How long displaced segments are kept. They may be a topic's whole history, so at least its retention time."""
     return math.inf if config.retention_ms < 0 else max(config.retention_ms, DISPLACED_RETENTION_MS)
 
 

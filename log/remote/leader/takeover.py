@@ -113,7 +113,10 @@ def _unlisted_end(writer: ManifestWriter, found: Found) -> int:
 
 
 def _with_finished_upload(writer: ManifestWriter, found: Found) -> Manifest:
-    """An upload that lacks only its commit counts: a manifest that had it may have been replaced by this one."""
+    """Return the manifest that was found, with an upload added that lacks only its commit.
+
+    A manifest that had it may have been replaced by this one.
+    """
     leadership, remote, intent, manifest = writer.leadership, writer.remote, found.recorded.intent, found.manifest
     if manifest is None:
         return Manifest(log_start_offset=leadership.log.log_start_offset)

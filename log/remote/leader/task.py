@@ -56,7 +56,7 @@ class SettingsCheck:
         self._generation = None
 
     def may_delete(self, config: LogConfig) -> bool:
-        """Asks ZooKeeper, but not the store."""
+        """Whether this config is current enough to delete by. It asks ZooKeeper, but not the store."""
         needed = self._generation
         if needed is None or not (self._writer.leadership.is_sole() and self.is_current(config)):
             return False
@@ -194,7 +194,10 @@ class LeaderTask:
             raise failure
 
     def _needs_claim(self, *, is_tiered: bool) -> bool:
-        """While the settings are doubted, each run looks whether an operator has accepted them."""
+        """Whether the manifest must be claimed again.
+
+        While the settings are doubted, each run looks whether an operator has accepted them.
+        """
         writer = self._writer
         is_claimed = self._is_tiered == is_tiered and writer.is_claimed
         if is_claimed and (writer.intent.doubted is None or not writer.is_intent_changed()):
@@ -225,7 +228,10 @@ class LeaderTask:
             logger.warning("%s: uploaded offsets %d to %d again", log.topic_partition, hole.start, hole.stop - 1)
 
     def _synchronize(self) -> None:
-        """The higher recorded start wins; a new leader may not have heard of its predecessor's."""
+        """Give the log and the manifest the higher of their recorded starts, and the manifest the topic's configs.
+
+        A new leader may not have heard of its predecessor's start.
+        """
         log, manifest = self.leadership.log, self._writer.manifest
         with log.lock:
             self.leadership.check()
@@ -239,7 +245,10 @@ class LeaderTask:
                 self._writer.commit(updated)
 
     def _run_disabled(self, delete_delay_ms: int, config: LogConfig) -> Iterator[int]:
-        """The manifest stays, empty, since it fences earlier leaders."""
+        """Delete the remote records of a topic whose tiering is disabled, if that is confirmed.
+
+        The manifest stays, empty, since it fences earlier leaders.
+        """
         writer, is_confirmed = self._writer, config.remote_log_delete_on_disable
         if config is self._nothing_to_delete:
             return
@@ -271,7 +280,10 @@ class LeaderTask:
         yield from self._sweep(config, delete_delay_ms, math.inf if is_confirmed else -math.inf)
 
     def _claim_untiered(self, config: LogConfig) -> bool:
-        """False if the partition was never tiered. A log that ends before the uploads must not reuse their offsets."""
+        """Claim the manifest of a topic that is not tiered. Returns False if the partition never was.
+
+        A log that ends before the uploads must not reuse their offsets.
+        """
         writer, leadership = self._writer, self.leadership
         found = writer.read()
         manifest = found.manifest
@@ -350,7 +362,10 @@ class LeaderTask:
         self.has_more, self._runs_until_sweep = True, runs_until_sweep
 
     def _upload(self, start: int, end: int) -> Generator[int, None, Segment | None]:
-        """The objects of these local offsets. None if the log no longer has them, or uploads have been stopped."""
+        """Upload these local offsets as one segment.
+
+        None if the log no longer has them, or uploads have been stopped.
+        """
         log, config = self.leadership.log, self.leadership.log.config
         # After a power failure, this leader could otherwise write other records at these offsets in this epoch.
         log.flush_up_to(end)

@@ -72,7 +72,10 @@ class Found(NamedTuple):
 
 
 class ManifestWriter:
-    """For one thread at a time. Its methods raise `Deposed` and `StoreError`."""
+    """Writes the manifest and the intent for one leadership.
+
+    It is for one thread at a time. Its methods raise `Deposed` and `StoreError`.
+    """
 
     def __init__(self, remote: RemoteLog, leadership: Leadership, chance: Chance) -> None:
         self.remote = remote
@@ -102,7 +105,7 @@ class ManifestWriter:
         return load_intent(self.remote.store, self.remote.place).version != self._recorded.version
 
     def read(self) -> Found:
-        """The first half of a claim."""
+        """Read the partition's listing, intent and manifest, as the first half of a claim."""
         self._committed = None
         store, place = self.remote.store, self.remote.place
         names, recorded = store.folders(place.data_prefix), Recorded(Intent(), None)
@@ -118,7 +121,7 @@ class ManifestWriter:
         return Found(names, recorded, manifest, version)
 
     def _read_intent(self) -> Recorded:
-        """If it is damaged or refused, the manifest can still show that the log is behind."""
+        """Read the intent. If it is damaged or refused, the manifest can still show that the log is behind."""
         store, place = self.remote.store, self.remote.place
         try:
             return load_intent(store, place)
@@ -161,7 +164,7 @@ class ManifestWriter:
         self._write(manifest, self._committed.version, self.intent)
 
     def begin(self, name: str) -> None:
-        """Before the first object of an upload. It abandons the previous one."""
+        """Record an upload in the intent, before its first object. That abandons the previous one."""
         self.record(replace(self.intent.abandoning_uploads(), uploads=(name,)))
 
     def doom(self, names: Collection[str]) -> None:
@@ -169,7 +172,7 @@ class ManifestWriter:
             self.record(replace(self.intent, doomed=(*self.intent.doomed, *new)))
 
     def forget_all_but(self, present: Collection[str]) -> None:
-        """The other doomed names have no objects any more. The store learns it with the next write."""
+        """Forget the older doomed names that have no objects any more. The store learns it with the next write."""
         doomed = self.intent.doomed
         left = (*(name for name in doomed[:-_REMEMBERED] if name in present), *doomed[-_REMEMBERED:])
         self._recorded = self._recorded._replace(intent=replace(self.intent, doomed=left))

@@ -43,7 +43,7 @@ _ABSENT = (FileNotFoundError, NotADirectoryError, IsADirectoryError)
 
 
 class FolderStore:
-    """See `Store`."""
+    """A `Store` whose objects are the files of a folder."""
 
     def __init__(self, root: str | os.PathLike[str], clock: Clock, timeout_ms: int) -> None:
         self._root = Path(long_path(root) if IS_WINDOWS else root)
@@ -118,7 +118,7 @@ class FolderStore:
             return [name for name in names if any(self._walk(folder / name, ""))]
 
     def close(self) -> None:
-        """Nothing stays open between calls."""
+        """Do nothing, since nothing stays open between calls."""
 
     def _path(self, key: str) -> Path:
         return self._root.joinpath(*names_of(key))
@@ -159,7 +159,7 @@ class FolderStore:
             raise StoreError(f"cannot write {key} in {self}: {error.strerror}") from error
 
     def _remove_abandoned(self) -> None:
-        """A writer holds a lock on its temporary file, so one without a lock was left by a process that was killed."""
+        """Delete the temporary files of killed processes, which are those that no writer has locked."""
         for name in os.listdir(self._own):
             if name.startswith(_TEMPORARY):
                 with suppress(FileNotFoundError, PermissionError), _claimed(self._own / name, 0) as fd:
@@ -199,7 +199,7 @@ class FolderStore:
             pause(self._clock, _LOCK_POLL_MS)
 
     def _rename(self, temporary: Path, path: Path) -> None:
-        """Creates the folders, again if another process removes one while it is still empty."""
+        """Move a temporary file to `path`, and create its folders, again if another process removes an empty one."""
         for _ in range(_RENAME_ATTEMPTS):
             with suppress(FileNotFoundError):
                 folder = self._root
@@ -255,7 +255,7 @@ def _version_of(data: bytes) -> str:
 
 
 def _sync_if_possible(folder: Path) -> None:
-    """The folder may have been emptied and removed since, or be on a file system that is only read."""
+    """Sync a folder, unless it has been removed since, or is on a file system that is only read."""
     try:
         fsync_directory(folder)
     except OSError as error:

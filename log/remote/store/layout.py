@@ -66,7 +66,10 @@ def _id_of(text: str) -> bytes:
 
 
 def _escaped(cluster_id: str) -> str:
-    """An operator may have chosen any text. Percent-encoding with `=` leaves only characters that keys may have."""
+    """Escape a cluster id for use in keys.
+
+    An operator may have chosen any text. Percent-encoding with `=` leaves only characters that keys may have.
+    """
     return quote(cluster_id, safe="").replace("~", "%7E").replace("%", "=")
 
 

@@ -66,7 +66,10 @@ def _given(options: Mapping[str, str]) -> dict[str, str]:
 
 
 def location_of(url: str) -> tuple[str, str, PurePosixPath]:
-    """Equal for the spellings of a URL that `open_store` accepts. Symbolic links and `..` are not resolved."""
+    """Normalize a store's URL, so that all spellings which `open_store` accepts are equal.
+
+    Symbolic links and `..` are not resolved.
+    """
     parts = _split(url.strip(), SETTING)
     return parts.scheme, "" if parts.scheme == "file" else parts.netloc, PurePosixPath(unquote(parts.path).lstrip("/"))
 

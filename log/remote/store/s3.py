@@ -73,7 +73,10 @@ class Keys:
     token: str | None = field(repr=False)
 
     def __call__(self) -> dict[str, Any]:
-        """As a credential provider of obstore, which would add the environment's session token to plain keys."""
+        """Return the keys as obstore's credential provider.
+
+        To plain keys it would add the environment's session token.
+        """
         return {**vars(self), "expires_at": None}
 
 
@@ -97,15 +100,15 @@ class _Failure(Exception):
 
     @property
     def is_missing_key(self) -> bool:
-        """A missing bucket and a proxy without a route also answer 404."""
+        """Whether the object does not exist. A missing bucket and a proxy without a route also answer 404."""
         return self.code == "NoSuchKey"
 
 
 class S3Store:
-    """See `Store`. Without `keys`, the role of the machine, container or pod is used. Raises `ValueError`.
+    """A `Store` in an S3 bucket. Without `keys`, the role of the machine, container or pod is used.
 
     `reread` returns the current keys, which expire if they are temporary, or raises `ValueError`. A request that the
-    server is too busy for is repeated for `patience_ms`.
+    server is too busy for is repeated for `patience_ms`. Raises `ValueError`.
     """
 
     def __init__(
@@ -262,7 +265,10 @@ class S3Store:
             raise StoreError(f"cannot {action} in {self}: {failure}") from None
 
     def _write(self, request: Callable[[Any], T], *, is_put: bool = True) -> T:
-        """Until the server has taken a checksum header, a write that it refuses is tried without one."""
+        """Send a write request.
+
+        Until the server has taken a checksum header, a write that it refuses is tried without one.
+        """
         is_known = self._takes_checksum is not None
         try:
             result = self._request(request)
@@ -302,7 +308,10 @@ class S3Store:
             pause(self._clock, backoff_ms)
 
     def _current_client(self, max_age_ms: int) -> Any:
-        """With keys that were read within that time. obstore keeps a client's keys, so new ones get a new client."""
+        """Return a client with keys that were read within `max_age_ms`.
+
+        obstore keeps a client's keys, so new ones get a new client.
+        """
         with self._lock:
             if self._client is None:
                 raise StoreError(f"{self} is closed")
