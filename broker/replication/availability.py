@@ -70,14 +70,20 @@ class Availability:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, message)
 
     def fence_appends(self, leaving: Iterable[TopicPartition]) -> None:
-        """Their leadership may move while a disk is stuck. Appends that are under way must not be acknowledged."""
+        """Keep the appends under way to these partitions from being acknowledged.
+
+        Their leadership may move while a disk is stuck.
+        """
         with self._lock:
             for partition in filter(None, map(self._partition_of, leaving)):
                 partition.replica.take(events.AppendsFenced(self.fence + 1))
             self.fence += 1
 
     def is_fenced(self, tp: TopicPartition, partition: Partition | None, since: int) -> bool:
-        """`since` is an earlier value of `fence`. A replica that is gone acknowledges nothing either."""
+        """Whether the partition's appends have been fenced after `since`, an earlier value of `fence`.
+
+        A replica that is gone acknowledges nothing either.
+        """
         current = self._partition_of(tp)
         if current is None or partition not in (None, current):  # `fence_appends` no longer reaches it
             return True
@@ -95,13 +101,19 @@ def has_room(log: PartitionLog) -> bool:
 
 
 def allowed_lag_ms(log: PartitionLog, lag_ms: int) -> int | None:
-    """Time in which a leader's disk has kept its followers waiting does not count against them. None means no limit."""
+    """How long a follower may lag: `lag_ms` and the time that the leader's disk has kept it waiting.
+
+    None is no limit.
+    """
     directory = log.env.disks[log.parent_dir]
     return None if directory.admit(Use.BACKGROUND) is REFUSE else lag_ms + directory.lost_ms(lag_ms)
 
 
 def may_fetch(partition: Partition, log: PartitionLog) -> bool:
-    """A stalled replica that has left the ISR must not join it again. One that the controller has kept goes on."""
+    """Whether the replica's disk lets it fetch now.
+
+    A stalled replica that has left the ISR must not join it again. One that the controller has kept goes on.
+    """
     admission = admit(Use.FOLLOW, log)
     return admission is GO or (admission is WAIT and partition.replica.state.is_in_isr)
 

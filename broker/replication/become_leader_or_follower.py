@@ -88,7 +88,7 @@ class _Part:
 
 
 class ControllersRequest(Protocol):
-    """LeaderAndIsr, StopReplica, UpdateMetadata."""
+    """A request from the controller: LeaderAndIsr, StopReplica or UpdateMetadata."""
 
     controller_id: int
     controller_epoch: int
@@ -156,12 +156,12 @@ class RoleChanges:
         return response
 
     def _late_result(self, directory: str) -> ErrorCode:
-        """Of the partitions whose directory has yet to apply the request."""
+        """The error code for the partitions whose directory has yet to apply the request."""
         has_failed = directory in self._manager.log_manager.offline_log_dirs
         return ErrorCode.KAFKA_STORAGE_ERROR if has_failed else ErrorCode.NONE
 
     def _by_directory(self, told: list[_Told]) -> dict[str, list[_Told]]:
-        """By the directory that has each log, or is to get it."""
+        """Group the partitions by the directory that has each log, or is to get it."""
         manager = self._manager
         wanted = [
             (state.leader != manager.broker_id, tp) for _, tp, state in told if manager.broker_id in state.replicas
@@ -218,7 +218,7 @@ class RoleChanges:
         return found is not OnlyCopy.UNAFFECTED
 
     def _finish(self, part: _Part) -> None:
-        """What follows without the state change lock."""
+        """Await the new leaders' followers, and ask for a checkpoint. This needs no state change lock."""
         self._manager.expect_followers(part.leaders)
         for partition in part.leaders:
             release_eligible(partition)
@@ -226,7 +226,10 @@ class RoleChanges:
             self._manager.checkpoint_soon()
 
     def _finish_late(self, part: _Part) -> None:
-        """The controller has had its response. It learns of a storage error when the directory is reported."""
+        """Finish a part after the controller has had its response, and report the replicas that it asked about.
+
+        The controller learns of a storage error when the directory is reported.
+        """
         self._finish(part)
         for partition in part.asked:
             self._manager.report(partition)
@@ -247,7 +250,10 @@ class RoleChanges:
         return events.Told(state.leader_epoch, guidance, me in state.isr, state.leader == me, finding)
 
     def _machine_count(self, state: LeaderAndIsrPartitionState) -> int:
-        """Where replicas may share machines, it is 0 unless the controller tells."""
+        """The number of machines that hold the partition's settled replicas.
+
+        Where replicas may share machines, it is 0 unless the controller tells.
+        """
         guidance = carried(state, Guidance) or GUARDED
         if self._manager.config.get_bool("odradek.replicas.share.machines"):
             return guidance.settled_machines

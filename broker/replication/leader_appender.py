@@ -49,7 +49,7 @@ def refusal_of(topic: str | None, required_acks: int, internal_topics_allowed: b
 
 
 class DiskFullError(ApiError):
-    """Old clients retry this code too."""
+    """An append is refused for a full disk, with NOT_ENOUGH_REPLICAS, which old clients retry too."""
 
     def __init__(self, broker: int, directory: str, state: str = "full") -> None:
         message = f"The disk of log directory {directory} on broker {broker} is {state}"

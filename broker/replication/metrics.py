@@ -123,7 +123,7 @@ class ReplicaMetrics:
         )
 
     def topic(self, topic: str) -> TopicMeters:
-        """Its meters; of a topic that is not here some that keep nothing."""
+        """Return a topic's meters. A topic that is not here gets meters that keep nothing."""
         meters = self._topics.get(topic)
         if meters is None:
             # Looked and made in one step, so that a topic that goes meanwhile takes them along.
@@ -134,14 +134,14 @@ class ReplicaMetrics:
         return meters
 
     def appended(self, topic: str, size: int, messages: int, batches: int = 1) -> None:
-        """Batches appended to one partition, with their bytes and records in total."""
+        """Count the batches appended to one partition, with their bytes and records in total."""
         appends = self._appends
         appends.append((topic, size, messages, batches))
         if len(appends) >= _PENDING_BOUND:
             self.flush()
 
     def all_read(self, widths: ReaderWidths, times: int) -> None:
-        """So many reads of a reader's partitions, which are counted by topic. As in Kafka, unchanged ones count too."""
+        """Count `times` reads of a reader's partitions, by topic. As in Kafka, unchanged ones count too."""
         reads = self._reads
         reads.append(widths)
         if times > 1:
@@ -150,14 +150,14 @@ class ReplicaMetrics:
             self.flush()
 
     def sent(self, topic: str, size: int) -> None:
-        """Records of one partition to a consumer."""
+        """Count the bytes of one partition that are sent to a consumer."""
         sent = self._sent
         sent.append((topic, size))
         if len(sent) >= _PENDING_BOUND:
             self.flush()
 
     def append_failed(self, topic: str, error: ErrorCode, size: int) -> None:
-        """One append of so many bytes to one partition that came to nothing."""
+        """Count one failed append of `size` bytes to one partition."""
         for meters in self._both(topic):
             meters.total_produce.mark()
             if error not in _NO_FAILURE:
@@ -166,18 +166,18 @@ class ReplicaMetrics:
                 meters.bytes_rejected.mark(size)
 
     def refused(self, faults: Mapping[RecordFault, int]) -> None:
-        """Records of a producer that are not taken."""
+        """Count a producer's refused records, by their fault."""
         for fault, count in faults.items():
             self._refused[fault].mark(count)
 
     def produce_converted(self, topic: str, records: int) -> None:
-        """Records of a producer that are written in another format or codec than they came in."""
+        """Count a producer's records that are written in another format or codec than they came in."""
         if records:
             self.topic(topic).produce_conversions.mark(records)
             self.all_topics.produce_conversions.mark(records)
 
     def fetch_converted(self, topic: str, records: int) -> None:
-        """Records that a consumer gets in an older format."""
+        """Count the records that a consumer gets in an older format."""
         if records:
             self.topic(topic).fetch_conversions.mark(records)
             self.all_topics.fetch_conversions.mark(records)
@@ -223,7 +223,7 @@ class ReplicaMetrics:
         )
 
     def remove_topic(self, topic: str) -> None:
-        """It has no partition here any more."""
+        """Remove the meters of a topic that has no partition here any more."""
         self.flush()
         with self._topics_lock:
             self._topics.pop(topic, None)
@@ -236,7 +236,7 @@ class ReplicaMetrics:
 
 
 def _taken(noted: deque[T]) -> list[T]:
-    """What is there now; what comes meanwhile stays for the next time."""
+    """Remove and return the queue's entries. What comes meanwhile stays for the next time."""
     return list(starmap(noted.popleft, repeat((), len(noted))))
 
 

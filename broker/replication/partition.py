@@ -48,7 +48,10 @@ _NOT_YET, _ENOUGH = (False, ErrorCode.NONE), (True, ErrorCode.NONE)
 
 
 class Partition(LeaderSyncs):
-    """Public attributes are for reading by others under `lock`, or as a hint without it."""
+    """One partition on this broker, with its role, log and ISR.
+
+    Public attributes are for reading by others under `lock`, or as a hint without it.
+    """
 
     __slots__ = (
         "adding_replicas",
@@ -457,7 +460,10 @@ class Partition(LeaderSyncs):
 
     @contextmanager
     def _future_log_errors(self, is_future: bool) -> Iterator[None]:
-        """The failure of the other directory (which has been reported) must not keep the log itself from going on."""
+        """Only log a storage error of the future log inside the block, unless the work `is_future`.
+
+        The failure of the other directory (which has been reported) must not keep the log itself from going on.
+        """
         try:
             yield
         except StorageError:
@@ -571,7 +577,7 @@ class Partition(LeaderSyncs):
         return effect
 
     def forget_positions(self) -> None:
-        """Under `lock`: the log has other files, in which the places of the followers' offsets mean nothing."""
+        """Forget the file positions of the followers' offsets, because the log has other files now. Hold `lock`."""
         if self.log is not None:
             local = self.log.local
             local.changes, local.synced = self.changes, LogOffsetMetadata(local.synced.message_offset)
@@ -581,7 +587,10 @@ class Partition(LeaderSyncs):
         self.tidy_marker()
 
     def tidy_marker(self) -> None:
-        """See `Acknowledged.tidy` and `store_history`. A failure is reported for the log directory."""
+        """Bring the files `unreplicated-records` and `unproven-history` up to date.
+
+        See `Acknowledged.tidy` and `store_history`. A failure is reported for the log directory.
+        """
         with self.lock, suppress(StorageError):
             if self.log is not None:
                 self.replica.acknowledged.tidy(self.log, is_below_min_isr=self.is_under_min_isr)

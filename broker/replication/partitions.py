@@ -89,7 +89,10 @@ class Partitions:
         return slot if isinstance(slot, Partition) else None
 
     def get_or_raise(self, tp: TopicPartition) -> Partition:
-        """Raises KAFKA_STORAGE_ERROR (offline), NOT_LEADER_OR_FOLLOWER (elsewhere), UNKNOWN_TOPIC_OR_PARTITION."""
+        """Return the online partition.
+
+        Raises KAFKA_STORAGE_ERROR (offline), NOT_LEADER_OR_FOLLOWER (elsewhere), UNKNOWN_TOPIC_OR_PARTITION.
+        """
         slot = self.slots.get(tp)
         if type(slot) is Partition:
             return slot

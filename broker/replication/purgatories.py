@@ -57,7 +57,7 @@ class DelayedOperations:
         return self.delete_records.num_delayed
 
     def check_all(self, topic_partition: TopicPartition) -> None:
-        """After a move of the high or low watermark."""
+        """Complete the partition's waiting requests that can end, after its high or low watermark has moved."""
         self.fetch.check_and_complete(topic_partition)
         self.produce.check_and_complete(topic_partition)
         self.delete_records.check_and_complete(topic_partition)
@@ -65,20 +65,20 @@ class DelayedOperations:
             self.share_fetch.check_and_complete(topic_partition)
 
     def check_produce_and_fetch(self, topic_partition: TopicPartition) -> None:
-        """After the partition was stopped, or became a follower."""
+        """Check the partition's waiting writes and fetches, after it was stopped or became a follower."""
         self.produce.check_and_complete(topic_partition)
         self.fetch.check_and_complete(topic_partition)
         if self.share_fetch is not None:
             self.share_fetch.check_and_complete(topic_partition)
 
     def check_readers(self, topic_partition: TopicPartition) -> None:
-        """After a download from the remote store."""
+        """Complete the partition's waiting fetches that can end, after a download from the remote store."""
         self.fetch.check_and_complete(topic_partition)
         if self.share_fetch is not None:
             self.share_fetch.check_and_complete(topic_partition)
 
     def check_fetches_of(self, follower: Hashable) -> None:
-        """After this broker has come to lead more that the follower has."""
+        """Check a follower's waiting fetches, after this broker has come to lead more of its partitions."""
         self.fetch.check_and_complete(follower)
         self.fetch.check([each for each in list(self.fetch.waiting) if each.owner == follower])
 

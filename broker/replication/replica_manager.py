@@ -63,7 +63,10 @@ _METRICS_FLUSH_MS = 1000
 
 
 class ReplicaManager:
-    """Handlers append to partitions and read from them here; it is also what a `Partition` knows of its broker."""
+    """The partitions of this broker.
+
+    Handlers append to partitions and read from them here; it is also what a `Partition` knows of its broker.
+    """
 
     def __init__(
         self,
@@ -143,7 +146,10 @@ class ReplicaManager:
         )
 
     def start_high_watermark_checkpoints(self) -> None:
-        """Called at the first LeaderAndIsr: before, there is nothing to write that would not lose what is on disk."""
+        """Start the periodic checkpoints of high watermarks, at the first LeaderAndIsr.
+
+        An earlier one would lose what is on the disk.
+        """
         if not self._checkpointing:
             self._checkpointing = True
             period = self.config.get_int("replica.high.watermark.checkpoint.interval.ms")
@@ -164,7 +170,10 @@ class ReplicaManager:
                 partition.tidy_marker()
 
     def checkpoint_soon(self) -> None:
-        """As when a partition is down to one replica or none: only its high watermark will show a later loss."""
+        """Schedule a checkpoint of the high watermarks in each live directory.
+
+        A partition that is down to one replica or none needs that: only its high watermark will show a later loss.
+        """
         for path in self.log_manager.live_log_dirs:
             if path not in self._checkpoints_due:
                 self._checkpoints_due.add(path)
@@ -200,7 +209,10 @@ class ReplicaManager:
         self._missed_news.look(self.fetchers.failed)
 
     def on_described(self, described: Iterable[TopicPartition]) -> None:
-        """Under the state change lock, after UpdateMetadata: replicas that have joined an ISR are in doubt no more."""
+        """Tell the replicas what UpdateMetadata says of their ISRs: those that have joined one are in doubt no more.
+
+        Call it under the state change lock.
+        """
         has_recovered = False
         for tp in described:
             partition, known = self.partitions.get(tp), self.metadata_cache.partition_state(*tp)
@@ -212,7 +224,7 @@ class ReplicaManager:
             self.checkpoint_soon()
 
     def on_brokers_gone(self) -> None:
-        """Brokers have left the metadata: those that were not in an ISR hold no high watermark back any more."""
+        """Check the leaders' high watermarks again, which departed brokers outside the ISR no longer hold back."""
         for partition in self.partitions.leaders():
             when_free(partition, partition.recheck_high_watermark)
 
@@ -256,7 +268,7 @@ class ReplicaManager:
         return partition
 
     def mark_offline(self, tp: TopicPartition) -> None:
-        """Its log directory failed. Call under the state change lock."""
+        """Mark a partition as offline, because its log directory has failed. Call under the state change lock."""
         self.partitions.put(tp, OFFLINE)
         self._partition_metrics.remove(tp)
 
@@ -320,7 +332,7 @@ class ReplicaManager:
         self.log_manager.handle_log_dir_failure(directory)
 
     def on_topic_config(self, topic: str, overrides: Mapping[str, str]) -> None:
-        """The overrides of a topic changed (the log manager knows already)."""
+        """Apply a topic's changed overrides to its throttles and partitions. The log manager has them already."""
         self.traffic.throttles.on_topic_config(topic, overrides)
         for number in range(self.metadata_cache.partition_count(topic) or 0):
             partition = self.partitions.get(TopicPartition(topic, number))
@@ -334,7 +346,7 @@ class ReplicaManager:
             self.report(partition)  # with min.insync.replicas, by which the controller keeps eligible replicas
 
     def on_broker_config(self) -> None:
-        """Dynamic configs of this broker changed."""
+        """Apply the broker's changed dynamic configs to the throttles and the moves between directories."""
         self.traffic.throttles.on_broker_config()
         self.log_dir_moves.on_broker_config()
 

@@ -102,7 +102,7 @@ class ReplicationThrottles:
             quota.set_partitions(topic, throttled_partitions(text, self._config.broker_id))
 
     def forget(self, topic: str) -> None:
-        """It is deleted, which takes its configs along without telling anybody."""
+        """Drop the throttles of a deleted topic, whose configs go without a notification."""
         self.on_topic_config(topic, {})
 
 

@@ -31,8 +31,7 @@ class Claim(Enum):
 
 
 def reserve_of(total: int, configured: int) -> int:
-    """Return the configured reserve, or the automatic one: 5% of the file system, within 16 and 256 MiB, at most 10%.
-    """
+    """Return the configured reserve, or else 5% of the file system, within 16 and 256 MiB, but at most 10%."""
     if configured != AUTOMATIC:
         return configured
     return min(max(total // 20, 16 * _MIB), _LARGEST_DEFAULT, total // 10)

@@ -78,7 +78,10 @@ Item = Callable[[TopicPartition, PartitionFetchState, int], FetchPartitionData |
 
 
 class FetchStates(dict[TopicPartition, PartitionFetchState]):
-    """In the order in which they are asked for. Guarded by the fetcher's lock; changed by the methods here only."""
+    """The fetch state of each partition, in the order in which they are asked for.
+
+    It is guarded by the fetcher's lock, and changed only by the methods here.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -93,7 +96,7 @@ class FetchStates(dict[TopicPartition, PartitionFetchState]):
         self.has_unfetched |= state.state is not _FETCHING
 
     def pop(self, tp: TopicPartition, *default: Any) -> Any:
-        """As a dict's."""
+        """Remove and return a partition's state, and note the partition as changed."""
         self.changed[tp] = None
         return super().pop(tp, *default)
 
@@ -129,7 +132,7 @@ class NextFetch:
         return not (self._unsettled or self._states.has_unfetched)
 
     def unsettled(self) -> list[tuple[TopicPartition, PartitionFetchState]]:
-        """Those that may have to be truncated: what has changed or is not fetched."""
+        """The partitions that may have to be truncated, with their states: the changed and the unfetched ones."""
         states = self._states
         return [(tp, state) for tp in self._unsettled | states.changed if (state := states.get(tp)) is not None]
 

@@ -223,7 +223,7 @@ class ReplicaFetcher:
         self._worker.wake()
 
     def remove(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, PartitionFetchState]:
-        """Give partitions up; their state as it was."""
+        """Give partitions up, and return their last states."""
         with self._lock:
             return self._followed.remove(partitions)
 

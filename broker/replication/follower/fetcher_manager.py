@@ -33,7 +33,7 @@ def fetcher_index(tp: TopicPartition, num_fetchers: int) -> int:
 
 
 class FetcherManager:
-    """Thread-safe."""
+    """Starts and stops a broker's fetchers, and assigns partitions to them. Thread-safe."""
 
     def __init__(self, num_fetchers: int, make: MakeFetcher, failed: FailedPartitions, metrics: Metrics) -> None:
         self._num_fetchers = num_fetchers
@@ -85,7 +85,7 @@ class FetcherManager:
         return fetcher
 
     def remove(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, PartitionFetchState]:
-        """Stop fetching; the state each partition had."""
+        """Stop fetching the partitions, and return the state that each had."""
         wanted = list(partitions)
         removed: dict[TopicPartition, PartitionFetchState] = {}
         if not wanted:

@@ -60,7 +60,7 @@ class EarlyRetries:
         """This is a heap of the times at which a round has to begin."""
 
     def delay_ms(self, tp: TopicPartition, now_ms: int) -> int | None:
-        """Returns None once the error has lasted so long that the usual backoff applies."""
+        """Plan a partition's next retry, and return its delay. None once the usual backoff applies."""
         delay_ms = max(_SHORTEST_MS, (now_ms - self._since_ms.setdefault(tp, now_ms)) // 2)
         if delay_ms >= self._backoff_ms:
             return None
@@ -84,7 +84,10 @@ class SupersededError(Exception):
 
 
 class Followed:
-    """Callers hold `lock`, except for `partition` and `log_failure`."""
+    """The partitions of one fetcher, with their fetch states.
+
+    Callers hold `lock`, except for `partition` and `log_failure`.
+    """
 
     def __init__(
         self,
@@ -137,7 +140,10 @@ class Followed:
 
     @contextmanager
     def asking_leader(self, tp: TopicPartition, epoch: int) -> Iterator[None]:
-        """For work that asks the leader and cuts the log. It is tried again unless it is fenced or the log fails."""
+        """Handle the errors of a block that asks the leader and cuts the log.
+
+        The work is tried again unless it is fenced or the log fails.
+        """
         try:
             yield
         except LogError as error:
@@ -168,7 +174,10 @@ class Followed:
         return FetchPhase.FETCHING if self._truncates_on_fetch and latest_epoch is not None else FetchPhase.TRUNCATING
 
     def partition(self, tp: TopicPartition) -> tuple[Partition | None, PartitionLog | None]:
-        """A move between log directories can replace the log, so read `partition.log` again after changing it."""
+        """Return the partition and its log, where they exist.
+
+        A move between log directories can replace the log, so read `partition.log` again after changing it.
+        """
         partition = self._partitions.get(tp)
         return partition, None if partition is None else partition.log
 
@@ -179,7 +188,10 @@ class Followed:
             self.states.put_last(tp, state.with_(delay_until_ms=now + self._backoff_ms))
 
     def retries_early(self, tp: TopicPartition, error: ErrorCode) -> bool:
-        """A partition that this leader has never served, and may be about to, rests for less than the backoff."""
+        """Plan an early retry of a partition that this leader has never served, and return whether it did.
+
+        The leader may be about to serve it, so it rests for less than the backoff.
+        """
         state, now = self.states.get(tp), self._clock.monotonic_ms()
         if state is None or state.lag is not None or error not in LEVELS:
             return False

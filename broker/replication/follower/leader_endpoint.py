@@ -50,9 +50,10 @@ _FIRST_WITH_TAGS = 4
 
 
 class LeaderConnection(PeerConnection):
-    """For `call` and `fetch`. A response's start is read together with its size, so `fileno` does not announce it.
+    """A follower's blocking connection to its leader, for `call` and `fetch`.
 
-    Each system call hands the GIL to the broker's other threads, and a record with acks=all waits for two round trips.
+    A response's start is read together with its size, so `fileno` does not announce it. Each system call hands the GIL
+    to the broker's other threads, and a record with acks=all waits for two round trips.
     """
 
     def __init__(self, *arguments: Any, **named: Any) -> None:
@@ -128,7 +129,10 @@ def _header_end(version: int, client_id: str) -> bytes:
 
 
 class LeaderEndpoint(Protocol):
-    """All calls block, and raise `OSError` when no answer comes and `ApiError` when the whole request is refused."""
+    """The requests that a follower sends to its leader.
+
+    All calls block, and raise `OSError` when no answer comes and `ApiError` when the whole request is refused.
+    """
 
     leader_id: int = -1
     wait_limit_ms: int | None = None
@@ -137,7 +141,10 @@ class LeaderEndpoint(Protocol):
     def fetch(
         self, wanted: Mapping[TopicPartition, FetchPartitionData], changed: Collection[TopicPartition]
     ) -> dict[TopicPartition, Answer]:
-        """`changed` are those that are asked for otherwise, or not any more, than in the call before."""
+        """Fetch the `wanted` partitions.
+
+        `changed` are those that are asked for otherwise, or not any more, than in the call before.
+        """
         ...
 
     def offset(self, tp: TopicPartition, timestamp: int, current_leader_epoch: int) -> int:
@@ -153,15 +160,21 @@ class LeaderEndpoint(Protocol):
     def epoch_end_offsets(
         self, asked: Mapping[TopicPartition, tuple[int, int]]
     ) -> dict[TopicPartition, EpochEndOffset | ErrorCode]:
-        """`asked` is (current leader epoch, epoch whose end is wanted)."""
+        """Ask where a leader epoch ends in each partition.
+
+        `asked` is (current leader epoch, epoch whose end is wanted).
+        """
         ...
 
     def send_notice(self, notice: DiskNotice) -> Duties | None:
-        """Returns None if the leader takes no such notice."""
+        """Tell the leader about this broker's disks, and return the duties that it assigns.
+
+        None if the leader takes no such notice.
+        """
         return None
 
     def close(self) -> None:
-        """Wakes a blocked call, which then fails."""
+        """Close the connection. A blocked call wakes, and fails."""
         ...
 
 
@@ -176,7 +189,7 @@ class FetchSettings:
 
 
 class RemoteLeader:
-    """Connects when it is first needed and again after every failure."""
+    """A `LeaderEndpoint` over the network. It connects when it is first needed, and again after every failure."""
 
     def __init__(
         self,

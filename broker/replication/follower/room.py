@@ -40,7 +40,10 @@ class _AssignedDuty:
 
 
 class Room:
-    """Only the fetcher's thread uses it, and only while `reserves.is_tight`."""
+    """Tells the leader of a nearly full disk, and limits what the fetcher asks for.
+
+    Only the fetcher's thread uses it, and only while `reserves.is_tight`.
+    """
 
     def __init__(
         self, followed: Followed, leader: LeaderEndpoint, availability: Availability, max_bytes: int, wake: Work

@@ -40,7 +40,7 @@ class Answer(NamedTuple):
 
 
 class FetchSessionClient:
-    """Not thread-safe: one fetcher thread owns it."""
+    """A follower's side of one fetch session. Not thread-safe: one fetcher thread owns it."""
 
     def __init__(self, name: str) -> None:
         self._name = name

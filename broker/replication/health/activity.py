@@ -33,7 +33,10 @@ def activity_of(
     answered_ns: Mapping[int, int],
     now_ns: int,
 ) -> Activity:
-    """`answered_ns` has each leader's last response. Nothing has come from a dead one since, however busy it was."""
+    """List how long ago this broker's partitions were last written, for the controller.
+
+    `answered_ns` has each leader's last response. Nothing has come from a dead one since, however busy it was.
+    """
     ages_ms = [
         (max(0, answered_ns.get(partition.leader_id, now_ns) - time_ns) // 1_000_000, tp)
         for tp, time_ns in written_ns.copy().items()

@@ -57,7 +57,10 @@ class Doubts:
         """The logs that this run has deleted for a reassignment, which a restore of ZooKeeper can take back."""
 
     def load(self, high_watermarks: HighWatermarkCheckpoints, resumed: Resumed, snapshot: MetadataSnapshot) -> None:
-        """Before the first LeaderAndIsr. `snapshot` has the partitions that existed when this broker registered."""
+        """Work out the doubt about each of this broker's logs, before the first LeaderAndIsr.
+
+        `snapshot` has the partitions that existed when this broker registered.
+        """
         logs = self._logs
         self._histories = {log.topic_partition: History.NEWER for log in resumed.newer}
         stopped = {path: read_clean_stop(path, resumed.last_zxid) for path in logs.live_log_dirs}
@@ -97,7 +100,10 @@ class Doubts:
         _log_doubts({tp: doubt for tp, doubt in self._pending.items() if _is_replicated(snapshot, tp)})
 
     def _note_gaps(self, log: PartitionLog, *, has_shrunk: bool) -> None:
-        """Those for which no compaction is recorded; all of them if bytes have gone since a clean stop."""
+        """Note the gaps between segments that no recorded compaction explains, or all if the log `has_shrunk`.
+
+        That means that bytes have gone since a clean stop.
+        """
         with suppress(StorageError):  # reported: its directory goes offline
             if gaps := log.reading(lambda: gaps_between(log.local.segments, log.local_log_start_offset)):
                 start = 0 if has_shrunk else compacted_below(log, self._logs.first_dirty_offset(log), reads=False)
@@ -109,11 +115,14 @@ class Doubts:
                 change_gaps(log, lambda known: (*known, *found))
 
     def note_registration(self, broker_epoch: int) -> None:
-        """The broker registers again when its session has expired."""
+        """Take the broker epoch of a registration. The broker registers again when its session has expired."""
         self._broker_epoch = max(self._broker_epoch, broker_epoch)
 
     def take(self, tp: TopicPartition) -> Started:
-        """Under the state change lock, when the partition gets its slot or is deleted."""
+        """Remove and return what the start has found about a partition.
+
+        Call it under the state change lock, when the partition gets its slot or is deleted.
+        """
         self._reassigned.discard(tp)
         return Started(self._pending.pop(tp, Doubt.NONE), self._histories.pop(tp, History.OWN))
 
@@ -125,7 +134,9 @@ class Doubts:
         return any(tp in lost for lost in self._stored_losses.values()) and self._doubt_now(tp) is not Doubt.LOST
 
     def store_losses(self, path: str) -> None:
-        """Every log directory keeps all known losses: after a crash, a new log would look merely unsure.
+        """Write the known losses, and the record of this run, to a log directory.
+
+        Every log directory keeps all known losses: after a crash, a new log would look merely unsure.
 
         The record of the run follows them, since it makes the next start rely on them.
         """
@@ -152,7 +163,7 @@ class Doubts:
                     self._stored_runs[path] = run
 
     def store(self, broker_epoch: int, directory: str, closed: Iterable[PartitionLog]) -> None:
-        """At the clean stop of a log directory. Raises `OSError`."""
+        """Record the clean stop of a log directory, with the doubt about each closed log. Raises `OSError`."""
         doubts = {log: self._doubt_now(log.topic_partition) for log in closed if not log.is_future}
         write_clean_stop(directory, broker_epoch, doubts)
 

@@ -76,7 +76,9 @@ class _Measurement(NamedTuple):
 
 
 class Backlog:
-    """Lock-free: `shares` gets single operations, and `_measured` is replaced as a whole.
+    """The bytes that this leader has yet to copy to followers with nearly full disks, and each one's share.
+
+    Lock-free: `shares` gets single operations, and `_measured` is replaced as a whole.
 
     Producers can be further ahead of a follower than its reserve is large. If they were stopped only when it is full,
     the rest could never be committed. So each leader keeps its backlog within a share of what such a follower can still
@@ -96,7 +98,9 @@ class Backlog:
         self._added = 0
 
     def take_notice(self, broker: int, notice: DiskNotice) -> None:
-        """Every broker may lead, and one more share is left for what the notices report too late.
+        """Set a follower's share from the spare bytes in its notice, or drop it if the follower has room.
+
+        Every broker may lead, and one more share is left for what the notices report too late.
 
         Where followers share the leader's disk, as in a development cluster, it gets each record several times.
         """
@@ -157,7 +161,10 @@ def _bytes_from(log: PartitionLog, place: LogOffsetMetadata) -> int:
 
 
 class FullDisks:
-    """Thread-safe. It has no work, and no part in an append, while no disk is near its reserve."""
+    """Refuses appends, pauses followers and hands leaderships over while disks are full.
+
+    Thread-safe. It has no work, and no part in an append, while no disk is near its reserve.
+    """
 
     def __init__(
         self,
@@ -199,7 +206,7 @@ class FullDisks:
     # ---- writes
 
     def refusals(self, partition: Partition, run: Run) -> dict[Any, DiskFullError]:
-        """See `Guard`."""
+        """The errors, by sender, of the batches that a full disk keeps out. See `Guard`."""
         if (log := partition.leader_log()) is None:
             return {}
         topic, refusal = log.topic_partition.topic, self._refusal(partition, log)
@@ -227,13 +234,16 @@ class FullDisks:
         return None
 
     def _must_write_on(self, partition: Partition, log: PartitionLog) -> bool:
-        """Beside another release, only the disk's failure lets the others lead."""
+        """Whether a full leader has to write on, since the others would suffice but it cannot hand over.
+
+        Beside another release, only the disk's failure lets the others lead.
+        """
         can_hand_over = self._reporter.gets_handovers(self._controller_epoch()) and not self._is_mixed(partition)
         others = _others(partition, log) - {partition.environment.broker_id}
         return not can_hand_over and _suffice(partition, log, others)
 
     def shortage(self, partition: Partition, earlier_bytes: int, size: int) -> DiskFullError | None:
-        """See `Guard`."""
+        """Why `size` more bytes would not fit, if they would not. See `Guard`."""
         log = partition.leader_log()
         if log is None or log.topic_partition.topic in INTERNAL_TOPICS or self._refusal(partition, log):
             return None
@@ -250,7 +260,7 @@ class FullDisks:
         return None
 
     def has_room(self, partition: Partition, size: int, wake: Work) -> bool:
-        """See `Guard`. A shortage ends for many reasons, and is rare, so it is polled."""
+        """Whether `size` bytes fit now. See `Guard`. A shortage ends for many reasons, and is rare, so it is polled."""
         if self.shortage(partition, 0, size) is None:
             return True
         with self._lock:
@@ -293,7 +303,10 @@ class FullDisks:
         return Duty.ASK_AGAIN
 
     def _review_notices(self, partition: Partition) -> None:
-        """A follower that keeps fetching without a notice has room again."""
+        """Drop the outdated notices of a partition's followers.
+
+        A follower that keeps fetching without a notice has room again.
+        """
         with partition.lock:
             log, now_ms = partition.leader_log(), self._clock.wall_ms()
             for follower in partition.remote_replicas.values():
@@ -323,7 +336,10 @@ class FullDisks:
                 self._scheduler.schedule_once("full-disks", self._review, _REVIEW_MS)
 
     def _forget_releases(self) -> None:
-        """A broker may be upgraded while it is down, or while no notice is sent."""
+        """Forget that a broker runs a release without reserves, once it is down or no disk is tight.
+
+        A broker may be upgraded while it is down, or while no notice is sent.
+        """
         for broker in list(self._without_reserves):
             if not (self._disks.reserves.is_tight and self._metadata.is_alive(broker)):
                 self._without_reserves.discard(broker)
@@ -338,17 +354,23 @@ class FullDisks:
             self._reporter.hand_over(list(filter(None, handovers)), self._controller_epoch())
 
     def _is_mixed(self, partition: Partition) -> bool:
-        """A successor of another release would take this replica into the ISR again, to be elected once more."""
+        """Whether a member of the ISR runs a release without reserves.
+
+        A successor of another release would take this replica into the ISR again, to be elected once more.
+        """
         return not self._without_reserves.isdisjoint(partition.isr_state.isr)
 
 
 def _live_followers(partition: Partition) -> list[RemoteReplica]:
-    """Lock-free: `list` copies a dictionary's values in one step."""
+    """The partition's followers whose brokers are alive. Lock-free: `list` copies a dictionary's values in one step."""
     return [each for each in list(partition.remote_replicas.values()) if partition.environment.is_alive(each.broker_id)]
 
 
 def _others(partition: Partition, log: PartitionLog, *, from_offset: int = -1) -> set[int]:
-    """A follower counts if its log reaches `from_offset`. By default, so does one that has not fetched yet."""
+    """The live members of the ISR whose disks have room, including this broker.
+
+    A follower counts if its log reaches `from_offset`. By default, so does one that has not fetched yet.
+    """
     isr = partition.isr_state.isr
     members = (each for each in _live_followers(partition) if each.broker_id in isr and not each.full_directory)
     followers = {each.broker_id for each in members if each.log_end_offset >= from_offset}
@@ -367,7 +389,10 @@ def _can_spare(partition: Partition, log: PartitionLog, broker: int) -> bool:
 
 
 def _duty_of(partition: Partition, log: PartitionLog, broker: int, full: FullReplica, *, is_first_notice: bool) -> Duty:
-    """Until a new leader has heard from the other followers, a full one neither leaves the ISR nor joins it."""
+    """Decide whether a follower's full replica pauses, copies on or asks again.
+
+    Until a new leader has heard from the other followers, a full one neither leaves the ISR nor joins it.
+    """
     is_member = broker in partition.isr_state.maximal
     others = _others(partition, log, from_offset=0 if is_member else -1)
     if _suffice(partition, log, others):
@@ -384,7 +409,10 @@ def _duty_of(partition: Partition, log: PartitionLog, broker: int, full: FullRep
 
 
 def _handover(full: set[tuple[str, bool]], partition: Partition) -> Handover | None:
-    """A successor has the whole log, so that records with `acks=1` survive too."""
+    """Return the handover of a partition whose leader's disk is full, if it has enough successors.
+
+    A successor has the whole log, so that records with `acks=1` survive too.
+    """
     epoch, log, (topic, number) = partition.leader_epoch, partition.leader_log(), partition.topic_partition
     if log is None or (log.parent_dir, topic in INTERNAL_TOPICS) not in full:
         return None

@@ -76,7 +76,10 @@ def resume(zk: ZkClient, logs: LogManager, register: Callable[[], int]) -> Resum
 
 
 class Stop:
-    """`record` is called once no request is served any more. Without ZooKeeper, the broker epoch serves as `zxid`."""
+    """Records a clean stop in ZooKeeper.
+
+    `record` is called once no request is served any more. Without ZooKeeper, the broker epoch serves as `zxid`.
+    """
 
     def __init__(self, zk: ZkClient, broker_id: int, broker_epoch: Callable[[], int], clock: Clock) -> None:
         self._zk = zk
@@ -90,7 +93,10 @@ class Stop:
         return self._broker_epoch() if self._zxid is None else self._zxid
 
     def record(self, partitions: Sequence[Partition], starts: MissedStarts | None) -> None:
-        """Takes no lock, since a disk may hang."""
+        """Write the stop to ZooKeeper, with the ends of uncommitted records and the missed starts.
+
+        It waits for a limited time, and takes no lock, since a disk may hang.
+        """
         ends = {each.topic_partition: end for each in partitions if (end := _uncommitted(each)) is not None}
 
         def write() -> None:
@@ -120,12 +126,13 @@ def _uncommitted(partition: Partition) -> LogEnd | None:
 def void_older_states(
     zk: ZkClient, broker_id: int, logs: Iterable[PartitionLog], *, has_gone_back: bool, is_registered: bool
 ) -> list[PartitionLog]:
-    """For a broker that serves no request yet. Returns the logs whose older states have stayed. Raises `ZkError`.
+    """Void the partition states that are older than the broker's logs, so that their replicas are compared.
 
-    The states that are older than the broker's logs are voided, and their replicas are compared. A state whose leader
-    is registered stays, because that leader may be serving: the log may as well be a copy from elsewhere. The replica
-    then compares itself with the leader (`follower/truncation/histories.py`), or reports to the controller once there
-    is none.
+    It is for a broker that serves no request yet. Returns the logs whose older states have stayed. Raises `ZkError`.
+
+    A state whose leader is registered stays, because that leader may be serving: the log may as well be a copy from
+    elsewhere. The replica then compares itself with the leader (`follower/truncation/histories.py`), or reports to the
+    controller once there is none.
 
     If ZooKeeper `has_gone_back` for certain, that also holds for partitions of which this broker has missed the rest.
     Unless this process `is_registered`, a registration with its id counts like any other.
@@ -152,7 +159,10 @@ def void_older_states(
 def _older_states(
     zk: ZkClient, broker_id: int, logs: Mapping[TopicPartition, PartitionLog], has_gone_back: bool
 ) -> dict[TopicPartition, tuple[PartitionState, int]]:
-    """Each with the latest leader epoch that is known to have been used. A log without its topic id shows nothing."""
+    """Find the outdated partition states, each with the latest leader epoch that is known to have been used.
+
+    A log without its topic id shows nothing.
+    """
     states = zk.partition_states(sorted(logs))
     epochs = {tp: _used_epoch(logs[tp], state.leader_epoch, has_gone_back) for tp, state in states.items()}
     behind = {tp: epoch for tp, epoch in epochs.items() if epoch is not None and epoch < MAX_EPOCH}
@@ -167,7 +177,10 @@ def _older_states(
 
 
 def _used_epoch(log: PartitionLog, stored: int, has_gone_back: bool) -> int | None:
-    """None unless the stored epoch is outdated. One that is far ahead of the log has been raised already."""
+    """The latest leader epoch known to have been used, if the `stored` one is outdated, and otherwise None.
+
+    One that is far ahead of the log has been raised already.
+    """
     latest = log.latest_epoch or 0
     with suppress(StorageError):  # reported: its directory goes offline
         if stored_history(log):

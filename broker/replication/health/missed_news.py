@@ -22,14 +22,14 @@ _NAMED: Final = 10
 
 
 class MissedNews:
-    """One task at a time calls `look`."""
+    """Finds the partitions that have waited too long for the controller. One task at a time calls `look`."""
 
     def __init__(self, partitions: Partitions, clock: Clock) -> None:
         self._partitions = partitions
         self._waits = Lasting[tuple[TopicPartition, int, int]](clock.monotonic_ms, _PATIENCE_MS)
 
     def look(self, suspended: FailedPartitions) -> None:
-        """`suspended` has the partitions that no fetcher copies."""
+        """Warn of the partitions that keep waiting. `suspended` has the partitions that no fetcher copies."""
         waiting = [
             (each.topic_partition, each.leader_epoch, each.partition_epoch)
             for each in self._partitions.online()

@@ -22,8 +22,11 @@ _NAMES = (
 
 
 def _values(partition: Partition) -> tuple[float, ...]:
-    """In the order of `_NAMES`. A scrape reads them for every partition: without the partition's lock, as Kafka does,
-    each value being replaced as a whole, and with as few calls as can be."""
+    """The values of a partition's gauges, in the order of `_NAMES`.
+
+    A scrape reads them for every partition. So it makes few calls, and takes no lock, as in Kafka: each value is
+    replaced as a whole.
+    """
     log = partition.log
     lag = 0 if log is None else log.last_stable_offset_lag
     if not partition.replica.is_leader:
@@ -34,7 +37,7 @@ def _values(partition: Partition) -> tuple[float, ...]:
 
 
 class PartitionMetrics:
-    """Registers them with a partition's slot, and removes them when the slot is deleted or goes offline.
+    """Registers a partition's gauges with its slot, and removes them when the slot is deleted or goes offline.
 
     All but `LastStableOffsetLag` (offsets between it and the high watermark) are 0 on a follower. `ReplicasCount` is
     the replication factor: replicas that a reassignment is adding do not count yet.
@@ -65,7 +68,7 @@ COUNTS = (
 
 
 def counts(partitions: Partitions) -> tuple[float, ...]:
-    """In the order of `COUNTS`, by one walk."""
+    """The broker's counts of partitions and producers, in the order of `COUNTS`, from one walk."""
     slots = list(partitions.slots.values())
     leaders = under_replicated = under_min = at_min = late = producers = reassigning = offline = 0
     for slot in slots:

@@ -47,7 +47,7 @@ _REPEAT_MS = 1_000
 
 
 def reports_of(broker_epoch: int, asked: Iterable[Partition]) -> Reports:
-    """A healthy replica needs none."""
+    """Build the reports on these partitions for the controller. A healthy replica needs none."""
     reports, min_isrs = Reports(broker_epoch=broker_epoch), {}
     for partition in asked:
         log, state, (topic, number) = partition.log, partition.replica.state, partition.topic_partition
@@ -64,7 +64,7 @@ def reports_of(broker_epoch: int, asked: Iterable[Partition]) -> Reports:
 
 
 def outside_replicas(partitions: Iterable[Partition]) -> list[OutsideReplica]:
-    """For `odradek cluster health`."""
+    """List the replicas whose history keeps them out of the ISR, for `odradek cluster health`."""
     found = []
     for partition in partitions:
         history, tp = partition.replica.state.history, partition.topic_partition
@@ -110,7 +110,7 @@ def _report(partition: Partition) -> Report:
 
 
 def _epoch_at(log: PartitionLog, offset: int) -> int:
-    """The batch has the last word: the file of the epochs has no checksum."""
+    """The leader epoch at `offset`, or -1. The batch has the last word: the file of the epochs has no checksum."""
     with suppress(StorageError):
         if (stored := log.reading(lambda: stored_epoch(log.local.segments, offset))) is not None:
             return stored.epoch
@@ -143,11 +143,17 @@ class Reporter:
         self._ignoring_epoch: int | None = None
 
     def gets_handovers(self, controller_epoch: int) -> bool:
-        """False under a controller of Apache Kafka, and once that of an earlier release has ignored `hand_over`."""
+        """Whether the controller acts on handovers.
+
+        False under a controller of Apache Kafka, and once that of an earlier release has ignored `hand_over`.
+        """
         return self.is_heard and controller_epoch != self._ignoring_epoch
 
     def hand_over(self, handovers: list[Handover], controller_epoch: int) -> None:
-        """Does not block. Its callers repeat it, so it does nothing while a request is under way."""
+        """Ask the controller to move these leaderships, without blocking.
+
+        Its callers repeat it, so it does nothing while a request is under way.
+        """
 
         def request(_: int) -> AlterPartitionRequest:
             return self._carrying(Reports(broker_epoch=self._broker_epoch(), handovers=handovers))
@@ -162,20 +168,26 @@ class Reporter:
             self._channel.send(ApiKey.ALTER_PARTITION, request, on_response)
 
     def report(self, *partitions: Partition) -> None:
-        """Does not block."""
+        """Queue reports on these partitions for the controller, without blocking."""
         if self.is_heard:
             with self._lock:
                 self._due.update(dict.fromkeys(partitions))
             self._maybe_send()
 
     def report_drained(self, drained: Drained) -> None:
-        """Does not block. This is not repeated, since the controller waits for it only briefly."""
+        """Tell the controller the outcome of a drain, without blocking.
+
+        This is not repeated, since the controller waits for it only briefly.
+        """
         with self._lock:
             self._drained.append(drained)
         self._maybe_send()
 
     def report_stall(self) -> None:
-        """Does not block. Stalls are sent with the repetitions, so a second lies between two reports of one."""
+        """Have a stalled directory reported, without blocking.
+
+        Stalls are sent with the repetitions, so a second lies between two reports of one.
+        """
         if not (self._will_repeat or self._in_flight):
             self._repeat()
 

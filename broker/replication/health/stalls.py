@@ -53,7 +53,10 @@ def _slow_ms(directory: LogDir) -> float:
 
 
 def release_brokers(disks: DiskWatch, server: SocketServer) -> None:
-    """Before a stall, a broker loses its connection only for the sake of other directories; a follower, for a read."""
+    """Release the connections of other brokers that a hanging disk holds up.
+
+    Before a stall, a broker loses its connection only for the sake of other directories; a follower, for a read.
+    """
     states = [each.state for each in disks.directories]
     if any(each.is_stalled or (disks.has_several and each.hung_reads) for each in states):
         server.release_brokers(followers=True)
@@ -62,7 +65,10 @@ def release_brokers(disks: DiskWatch, server: SocketServer) -> None:
 
 
 class StalledReplicas:
-    """Listens to the `DiskWatch`. Nothing here takes a partition's lock, which a stuck call may have."""
+    """Has the replicas of a stalled directory leave their ISRs.
+
+    It listens to the `DiskWatch`, and takes no partition's lock, which a stuck call may have.
+    """
 
     def __init__(
         self,
@@ -92,7 +98,10 @@ class StalledReplicas:
         self._stalled_ms += CHECK_MS
 
     def _check_waiting(self) -> None:
-        """A stuck thread may have owed checks to other partitions, and a directory that is back has news."""
+        """Check the waiting requests of all partitions.
+
+        A stuck thread may have owed checks to other partitions, and a directory that is back has news.
+        """
         for partition in self._partitions.online():
             partition.changes.announce()
         self._delayed.fetch.check(list(self._delayed.fetch.waiting))
@@ -103,7 +112,7 @@ class StalledReplicas:
                     self._delayed.check_all(partition.topic_partition)
 
     def _leaving(self) -> list[TopicPartition]:
-        """From now on, these acknowledge no append that is under way."""
+        """Return the stalled partitions that can leave their ISR, and fence their appends that are under way."""
         availability = self._partitions.availability
         stalled = [each for each in availability.disks.directories if each.state.is_stalled and self._reporter.is_heard]
         leaving = sorted(filter(self._can_leave, {tp for each in stalled for tp in hosted_in(self._partitions, each)}))

@@ -54,7 +54,10 @@ class _Item:
 
 
 class AlterPartitionManager:
-    """Thread-safe. Callbacks run without a lock held; they may submit again."""
+    """Sends proposed ISR changes to the controller.
+
+    Thread-safe. Callbacks run without a lock held; they may submit again.
+    """
 
     def __init__(
         self,

@@ -52,7 +52,7 @@ class RemoteReplica:
         return self.last_caught_up_ms if self.rest is None else max(self.last_caught_up_ms, self.rest.fetched_ms)
 
     def end_rest(self, topic_partition: TopicPartition) -> None:
-        """Something happens to the partition: what its fetches would have noted until now is noted."""
+        """End the follower's `Rest`, because the partition changes, and note what its fetches would have until now."""
         rest = self.rest
         if rest is not None:
             self.rest = None

@@ -53,7 +53,7 @@ class LeaderAndIsr:
 
 @lru_cache(maxsize=1024)
 def _members(isr: tuple[int, ...]) -> frozenset[int]:
-    """One object for all partitions that have these: a set of three takes more than two hundred bytes."""
+    """The ISR as a set, which all partitions with these members share: one of three takes over two hundred bytes."""
     return frozenset(isr)
 
 

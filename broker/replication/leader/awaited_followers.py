@@ -25,7 +25,10 @@ class FollowerKey(NamedTuple):
 
 
 class AwaitedFollowers:
-    """By id. Thread-safe: each entry is replaced as a whole."""
+    """The followers, by id, whose first fetch in a new epoch is expected.
+
+    Thread-safe: each entry is replaced as a whole.
+    """
 
     def __init__(self, clock: Clock, longest_wait_ms: int, is_alive: Callable[[int], bool]) -> None:
         self._clock = clock
@@ -35,7 +38,10 @@ class AwaitedFollowers:
         self._awaited: dict[int, tuple[Partition, int]] = {}
 
     def expect(self, partitions: Iterable[Partition]) -> list[FollowerKey]:
-        """This broker leads `partitions` in a new epoch; returns the keys of the waits to be ended."""
+        """Await the followers of partitions that this broker leads in a new epoch.
+
+        Returns the keys of the waits to end.
+        """
         latest: dict[int, Partition] = {}
         for partition in partitions:
             followers = list(partition.remote_replicas.values())
@@ -46,7 +52,7 @@ class AwaitedFollowers:
         return [FollowerKey(replica) for replica in awaited]
 
     def short_wait_ms(self, replica_id: int) -> int:
-        """An awaited follower's fetch waits for half of the time for which it has been awaited."""
+        """How long an awaited follower's fetch may wait: half of the time that it has been awaited, within bounds."""
         _, until = self._awaited.get(replica_id, (None, 0))
         awaited_ms = self._clock.monotonic_ms() - until + self._longest_wait_ms
         return min(SHORT_WAIT_MS, max(_FIRST_WAIT_MS, awaited_ms // 2))

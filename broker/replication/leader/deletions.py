@@ -28,7 +28,10 @@ _STORED_ALONE: Final = 16
 def delete_and_store(
     partitions: Partitions, offsets: Mapping[TopicPartition, int]
 ) -> dict[TopicPartition, DeleteRecordsResult]:
-    """A partition without an error has stored its new start here. Its followers may not have it yet."""
+    """Raise the partitions' log start offsets, and store them.
+
+    A partition without an error has stored its new start here. Its followers may not have it yet.
+    """
     results: dict[TopicPartition, DeleteRecordsResult] = {}
     raised: list[Partition] = []
     for tp, requested in offsets.items():
@@ -59,7 +62,7 @@ def _try_to_store(partition: Partition) -> None:
 
 
 def _store_start(partition: Partition) -> None:
-    """Raises NOT_LEADER_OR_FOLLOWER and `StorageError`."""
+    """Make the partition's log start offset durable. Raises NOT_LEADER_OR_FOLLOWER and `StorageError`."""
     if (log := partition.log) is None:
         raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
     log.store_start()

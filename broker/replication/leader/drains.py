@@ -56,7 +56,7 @@ class Pause:
     """Whether all its orders can. Otherwise an election follows, also after writes have resumed."""
 
     def has_ended(self) -> bool:
-        """This does not depend on a timer that may be late."""
+        """Whether the pause is over. This does not depend on a timer that may be late."""
         is_changing = self.partition.replica.state.drain is not Drain.NONE
         return self.is_over or not is_changing or self.clock.monotonic_ms() >= self.until_ms
 
@@ -79,7 +79,7 @@ class _DrainOrder:
 
 
 class Drains:
-    """Thread-safe."""
+    """Pauses the writes to partitions during planned changes of leader. Thread-safe."""
 
     def __init__(self, partitions: Partitions, delayed: DelayedOperations, clock: Clock) -> None:
         self.pauses: dict[Partition, Pause] = {}
@@ -102,7 +102,10 @@ class Drains:
         wake: Callable[[Hashable], None],
         report: Callable[[Drained], None],
     ) -> None:
-        """`wake` gets each pause at its end. A leader reports each change once, when a longer wait would not help."""
+        """Begin this broker's part in planned changes, as their leader or their successor.
+
+        `wake` gets each pause at its end. A leader reports each change once, when a longer wait would not help.
+        """
         self.review(controller_epoch)
         is_successor, now_ms = all(each.successor == broker_id for each in planned.changes), self._clock.monotonic_ms()
         event, length_ms = (events.Chosen, EXPECT_MS) if is_successor else (events.DrainBegun, DRAIN_MS)
@@ -129,7 +132,10 @@ class Drains:
         self._end(lambda pause: pause.controller_epoch < controller_epoch or pause.has_ended(), events.DrainEnded())
 
     def close(self) -> None:
-        """Call it before the listeners close. They wait for held requests, and read no more from the controller."""
+        """End all pauses for good.
+
+        Call it before the listeners close. They wait for held requests, and read no more from the controller.
+        """
         self._end(lambda _: True, events.DrainEnded(is_final=True))
 
     def _end(self, is_due: Callable[[Pause], bool], event: events.DrainEnded) -> None:
@@ -152,11 +158,14 @@ class Drains:
             )
 
     def _call_in(self, delay_ms: int, call: Callable[[], None]) -> None:
-        """By the timer of elections, since the scheduler's threads may all wait for disks."""
+        """Schedule a call on the timer of elections, since the scheduler's threads may all wait for disks."""
         self._delayed.elect_leader.timer.add(CallTask(max(delay_ms, 0), call))
 
     def _begin(self, change: PlannedChange, event: events.Event) -> Partition | None:
-        """Returns None if the change is outdated, or the partition's disk is stalled."""
+        """Apply a planned change to its replica, and return the partition.
+
+        None if the change is outdated, or the partition's disk is stalled.
+        """
         tp = TopicPartition(change.topic, change.partition)
         partition = self._partitions.get(tp)
         if partition is None or self._partitions.availability.admit(Use.APPEND, tp) is not GO:
@@ -192,7 +201,10 @@ class Drains:
         return 0 if partition is None or (log := partition.log) is None else log.env.written_ns.get(tp, 0)
 
     def _outcome(self, order: _DrainOrder, pause: Pause, change: PlannedChange, waited_ms: int) -> DrainOutcome | None:
-        """None while a longer wait may help. A pause that an earlier order has begun leaves less time."""
+        """The outcome of one partition's drain, or None while a longer wait may help.
+
+        A pause that an earlier order has begun leaves less time.
+        """
         partition, is_late = pause.partition, order.began_ms + waited_ms >= pause.until_ms - DRAIN_MS + PATIENCE_MS
         log, follower, tp = partition.log, partition.remote_replicas.get(change.successor), partition.topic_partition
         if log is None or follower is None or partition.leader_epoch != change.leader_epoch:

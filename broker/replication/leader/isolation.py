@@ -76,7 +76,10 @@ class Surroundings:
 
 
 class Isolation:
-    """It is thread-safe, and keeps still until it has been opened and the broker has a replicated partition."""
+    """Judges from the signs of followers and ZooKeeper whether this leader is cut off.
+
+    It is thread-safe, and keeps still until it has been opened and the broker has a replicated partition.
+    """
 
     _around: Surroundings
 
@@ -101,13 +104,13 @@ class Isolation:
         self._around, self._machine, self._is_open = around, frozenset(around.machine), True
 
     def close(self) -> None:
-        """Call it when the listeners have closed, which silences the followers."""
+        """Stop watching. Call it when the listeners have closed, which silences the followers."""
         self._is_open = self.is_watching = False
 
     # -- what happens ------------------------------------------------------------------------------------------------
 
     def expect_roles(self, assignments: Iterable[Collection[int]]) -> None:
-        """A LeaderAndIsr request for partitions with these replicas is about to be applied."""
+        """Start watching if a LeaderAndIsr request that is about to be applied has a replica on another machine."""
         if self.is_watching or not self._is_open or all(map(self._machine.issuperset, assignments)):
             return
         with self._lock:
@@ -117,7 +120,10 @@ class Isolation:
         self._tick_later()
 
     def note_roles(self, broker_epoch: int) -> None:
-        """That request has been applied. The first one of each registration names all the broker's partitions."""
+        """Take note that a LeaderAndIsr request has been applied, and review.
+
+        The first one of each registration names all the broker's partitions.
+        """
         with self._lock:
             if broker_epoch != self._expired_epoch:
                 self._expired_epoch = None
@@ -126,7 +132,7 @@ class Isolation:
         self.review()
 
     def note_expiry(self, broker_epoch: int) -> None:
-        """The session has ended. Call it before the next one begins."""
+        """Take note that the ZooKeeper session has ended. Call it before the next one begins."""
         with self._lock:
             self._expired_epoch, self.until_ns = broker_epoch, NEVER_NS
         self.review()
@@ -160,7 +166,7 @@ class Isolation:
             self._around.end_waits()
 
     def _misses_a_sign(self) -> bool:
-        """As of the last review."""
+        """Whether a sign was overdue at the last review."""
         return (signs := self._signs) is not None and signs.missed_ns != FOREVER_NS
 
     # -- questions ---------------------------------------------------------------------------------------------------
@@ -194,7 +200,7 @@ class Isolation:
         return deadlines is None or self._around.clock.monotonic_ns() < deadline(deadlines)
 
     def look_for_sign(self) -> None:
-        """One may have come since the last review. While one is missed, each causes a review by itself."""
+        """Review now, since a sign may have come. While one is missed, each causes a review by itself."""
         if not self._misses_a_sign():
             self.review()
 
@@ -237,7 +243,7 @@ class Isolation:
             logger.info("this broker is no longer isolated")
 
     def _judge(self, sign_ns: int | None, now_ns: int, session_ms: int) -> None:
-        """`sign_ns` is None if no sign is needed."""
+        """Set the deadlines and `is_isolated` from the last sign. `sign_ns` is None if no sign is needed."""
         if sign_ns is None:
             self._signs, self._deadlines, self.is_isolated = None, None, False
         else:
@@ -247,7 +253,10 @@ class Isolation:
         self.until_ns = self._deadlines.writes_ns if self._deadlines and self._expired_epoch is None else NEVER_NS
 
     def _last_fetch_ns(self, signs: dict[int, int], now_ns: int) -> int | None:
-        """Of the in-sync followers; None if there are none. The search ends at the first that is not silent."""
+        """The time of the last fetch of an in-sync follower, or None if there is no such follower.
+
+        The search ends at the first that is not silent.
+        """
         seen = set(self._machine)
         self._silent, last_ns = set(), NEVER_NS
         for each in list(self._around.partitions.slots.values()):

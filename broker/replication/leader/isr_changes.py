@@ -157,8 +157,10 @@ def _out_of_sync(partition: Partition, log: PartitionLog) -> set[int]:
 def propose(
     partition: Partition, event: IsrEvent, isr: tuple[int, ...], joins: tuple[int, int] | None = None
 ) -> IsrState | None:
-    """Under the partition's lock: what is to be submitted now; None if another change is in flight, or if the log's
-    directory has failed: the followers then lag because of this broker, and are the ones that have the records.
+    """Begin an ISR change, and return what is to be submitted now. Call it under the partition's lock.
+
+    Returns None if another change is in flight, or if the log's directory has failed: the followers then lag because of
+    this broker, and are the ones that have the records.
 
     Only a leader proposes, and it takes in nobody that has no replica here. What the controller has told is not
     asserted: a member without replica may come from it, and be dropped.

@@ -23,7 +23,10 @@ logger = logging.getLogger("broker.replication.leader.missed_starts")
 
 
 class MissedStarts:
-    """Thread-safe. It takes no lock of a partition, since a disk may hang."""
+    """Writes the log starts that absent replicas have missed to ZooKeeper.
+
+    Thread-safe. It takes no lock of a partition, since a disk may hang.
+    """
 
     def __init__(self, zk: ZnodeAccess, executor: Executor, on_written: Callable[[TopicPartition], object]) -> None:
         self._on_written = on_written
@@ -59,7 +62,7 @@ class MissedStarts:
             return tp in self._due
 
     def write(self, partitions: Iterable[Partition]) -> None:
-        """The same, but it waits for ZooKeeper. Raises `ZkError`."""
+        """Write these partitions' missed starts, and all that are due, and wait for ZooKeeper. Raises `ZkError`."""
         self._note(partitions)
         tried: dict[TopicPartition, LogStart] = {}
         while True:

@@ -19,7 +19,7 @@ _REMIND_MS = 5_000
 
 
 class LogDirFailures:
-    """`on_failure` may be called from anywhere, before `start` too.
+    """The queue of failed log directories. `on_failure` may be called from anywhere, before `start` too.
 
     After a failure `remind` is called again and again, to tell a controller that has not acted.
     """

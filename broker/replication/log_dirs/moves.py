@@ -255,7 +255,7 @@ class LogDirMoves:
                 logger.exception("%s: the move between log directories cannot continue", tp)
 
     def stop(self, partitions: Iterable[TopicPartition]) -> None:
-        """These are deleted here, or their directory has failed."""
+        """Stop moving these partitions, which are deleted here, or whose directory has failed."""
         for tp in partitions:
             self._mover(tp).remove(tp)
 

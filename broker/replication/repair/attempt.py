@@ -51,7 +51,10 @@ class _LackingError(NoCopyError):
 
 
 class Attempt:
-    """Its methods block, and raise `NoCopyError`, `LogError` and `OSError`."""
+    """One attempt to repair a replica from its copies.
+
+    Its methods block, and raise `NoCopyError`, `LogError` and `OSError`.
+    """
 
     def __init__(self, partition: Partition, log: PartitionLog, copies: Copies, checks: Checks) -> None:
         """`checks` are those of earlier attempts, so that one which finds no copy does not read the segment."""
@@ -83,12 +86,15 @@ class Attempt:
             self._repair_segment(base_offset, copies, is_compacted=True)
 
     def _flush(self) -> None:
-        """Or a recovery would cut the log at the damage."""
+        """Flush the closed segments and store the recovery point, or a recovery would cut the log at the damage."""
         self._log.flush_up_to(self._log.active_segment.base_offset)
         self._logs.maintenance.checkpoint_recovery_points(self._log.parent_dir)
 
     def _repair_uncompacted(self) -> None:
-        """Raises `CompactedError` once this log, or every copy of a damaged range, turns out to be compacted."""
+        """Repair each damaged segment by itself.
+
+        Raises `CompactedError` once this log, or every copy of a damaged range, turns out to be compacted.
+        """
         failure = None
         for base_offset in dict.fromkeys(each.segment for each in damage_of(self._log)):
             try:
@@ -99,7 +105,10 @@ class Attempt:
             raise failure
 
     def _fetch_again(self, copies: Sequence[Copy]) -> None:
-        """The damaged segments and the compacted ones. While the cleaner runs, that may be any that is committed."""
+        """Fetch the damaged and the compacted segments again from one of the copies.
+
+        While the cleaner runs, any committed segment may be compacted.
+        """
         log = self._log
         last = max((each.segment for each in damage_of(log)), default=-1)
         needed = max(last + 1, maybe_compacted_below(log, self._cleaned, reads=True))
@@ -125,7 +134,10 @@ class Attempt:
         self._fetch_below(end, min(refused, key=itemgetter(0))[1], is_best=True)
 
     def _fetch_below(self, end: int, copy: Copy, *, is_best: bool) -> None:
-        """Raises `_LackingError` if the copy lacks records of this one, unless there is no better."""
+        """Replace the segments below `end` with the copy's records.
+
+        Raises `_LackingError` if the copy lacks records of this one, unless there is no better.
+        """
         log, tp = self._log, self._log.topic_partition
 
         def on_lacking(count: int) -> None:
@@ -178,7 +190,10 @@ class Attempt:
             logger.error("%s: gave up the offsets %d to %d", log.topic_partition, offsets.start, offsets.stop - 1)
 
     def _growth(self) -> int:
-        """Files may have been removed to free a full disk, which a repair must not fill again."""
+        """How many bytes the log is expected to gain if files of it are gone.
+
+        Files may have been removed to free a full disk, which a repair must not fill again.
+        """
         if not any(each.reason == FILE_IS_GONE for each in damage_of(self._log)):
             return 0
         sizes = [each.size for each in self._copies.replicas if not each.damage]
@@ -186,11 +201,17 @@ class Attempt:
 
     @cached_property
     def _is_compacted(self) -> bool:
-        """Asked only once a copy is at hand, since it reads the segments that the scrub has not reached yet."""
+        """Whether the log may have been compacted.
+
+        Asked only once a copy is at hand, since it reads the segments that the scrub has not reached yet.
+        """
         return maybe_compacted_below(self._log, self._cleaned, reads=True) > 0
 
     def _check_intact_before(self, base_offset: int) -> None:
-        """The new transaction index comes from a replay of these segments, which must not pass over a batch."""
+        """Scrub the segments before `base_offset`, and raise `NoCopyError` if one is damaged.
+
+        The new transaction index comes from a replay of these segments, which must not pass over a batch.
+        """
         log = self._log
         for segment in log.local.segments.between(0, base_offset):
             scrub_segment(log, segment.base_offset)

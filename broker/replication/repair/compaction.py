@@ -52,7 +52,10 @@ def summary_of(logs: LogManager, partitions: Partitions, tp: TopicPartition) -> 
 
 
 def removable_below(partitions: Partitions, peers: Peers, tp: TopicPartition) -> int:
-    """For the cleaner. Blocks. The last batch stays too: a repair can close its segment, and readers need it."""
+    """The offset below which the cleaner may remove tombstones and markers. It asks the other replicas, and blocks.
+
+    The last batch stays too: a repair can close its segment, and readers need it.
+    """
     partition = partitions.get(tp)
     log = None if partition is None else partition.log
     if partition is None or log is None or not partition.assignment:

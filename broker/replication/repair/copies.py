@@ -59,7 +59,7 @@ class Copy:
 
 
 class Copies:
-    """Of one partition, as they are now: the replicas that respond, and then the store. Every call blocks."""
+    """The copies of one partition as they are now: the replicas that respond, and then the store. Every call blocks."""
 
     def __init__(self, peers: Peers, partition: Partition, log: PartitionLog, waiver: Waiver = Waiver.NONE) -> None:
         self._log = log
@@ -161,7 +161,10 @@ class Copies:
                 self.unreached[copy.name] = None
 
     def _check_history(self, copy: Copy, batch: Batch) -> None:
-        """An offset and its leader epoch identify a record. Epochs that were rebuilt around damage can lack one."""
+        """Raise `CorruptRecordError` if a copy's batch has another leader epoch than this log, unless it is committed.
+
+        An offset and its leader epoch identify a record. Epochs that were rebuilt around damage can lack one.
+        """
         epoch, known = batch.partition_leader_epoch, self._log.leader_epoch_cache.epoch_at(batch.last_offset)
         is_committed = self._is_in_sync and copy.is_in_sync and batch.last_offset < self._log.high_watermark
         if batch.magic == 2 and known not in (None, epoch) and epoch >= 0 and not is_committed:
@@ -173,7 +176,7 @@ class Copies:
     def _give_up(
         self, offsets: range, copies: Sequence[Copy], gaps: Sequence[tuple[Copy, int]], lost: list[range] | None
     ) -> int:
-        """No copy has the first offset. Returns the next that one may have."""
+        """Add the offsets that no copy has to `lost`, if they may be given up. Returns the next that one may have."""
         start, ends = offsets.start, [offsets.stop, *(end for _, end in gaps)]
         if lost is not None and self._may_give_up():
             end = min(ends)

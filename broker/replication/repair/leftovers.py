@@ -40,7 +40,10 @@ Delete = Callable[[TopicPartition, int], None]
 
 
 class Leftovers:
-    """Thread-safe. A log that has to stay is looked at again when the controller next describes its partition."""
+    """Deletes the logs of partitions that are no longer assigned to this broker.
+
+    Thread-safe. A log that has to stay is looked at again when the controller next describes its partition.
+    """
 
     def __init__(
         self,
@@ -61,7 +64,10 @@ class Leftovers:
         self._delete: Delete = lambda tp, leader_epoch: None
 
     def look_at(self, described: Iterable[TopicPartition], delete: Delete) -> None:
-        """Call this after UpdateMetadata. Does not block."""
+        """Schedule the deletion of those described partitions that are left over here.
+
+        Call this after UpdateMetadata. Does not block.
+        """
         self._delete = delete
         if found := [tp for tp in described if self._unassigned(tp)]:
             self._scheduler.schedule_once("leftover-replicas", partial(self._begin, found), GRACE_MS)

@@ -46,7 +46,10 @@ class FormerReplica(NamedTuple):
 
 
 class Peers:
-    """Questions are rare, but may come for thousands of partitions in a row. Those share a connection."""
+    """Asks the other replicas of partitions about their logs.
+
+    Questions are rare, but may come for thousands of partitions in a row. Those share a connection.
+    """
 
     def __init__(
         self, config: KafkaConfig, cache: MetadataCache, connect: Callable[[Node], Connection], clock: Clock
@@ -61,18 +64,21 @@ class Peers:
         self._is_closed = False
 
     def others(self, partition: Partition) -> list[int]:
-        """The leader, then the ISR, then the rest."""
+        """The partition's other replicas: the leader, then the ISR, then the rest."""
         isr = self.isr(partition)
         others = (each for each in partition.assignment if each != self._config.broker_id)
         return sorted(others, key=lambda each: (each != partition.leader_id, each not in isr))
 
     def isr(self, partition: Partition) -> tuple[int, ...]:
-        """As the controller last told."""
+        """The partition's ISR, as the controller last told."""
         known = self._cache.partition_state(*partition.topic_partition)
         return () if known is None else tuple(known.isr)
 
     def summary(self, partition: Partition, broker: int) -> LogSummary | None:
-        """None from Apache Kafka and earlier releases. Raises `NO_ANSWER`, also if it cannot read its log."""
+        """Ask a broker for the summary of its log.
+
+        None from Apache Kafka and earlier releases. Raises `NO_ANSWER`, also if it cannot read its log.
+        """
         version, (topic, number) = (
             self._config.version.offset_for_leader_epoch_request_version,
             partition.topic_partition,
@@ -104,7 +110,9 @@ class Peers:
     def batches(
         self, partition: Partition | FormerReplica, broker: int, offsets: range, *, to_log_end: bool = False
     ) -> Batches:
-        """See `Copy.read`. Raises `NO_ANSWER`, also at its high watermark, and `CorruptRecordError`.
+        """Fetch a broker's batches at these offsets.
+
+        See `Copy.read`. Raises `NO_ANSWER`, also at its high watermark, and `CorruptRecordError`.
 
         Fetches start with one batch and double, so at most about twice the bytes of the offsets are transferred. With
         `to_log_end`, the broker also returns uncommitted batches.

@@ -95,7 +95,10 @@ class RepairSchedule:
 
 
 class Repairs:
-    """Resignations have a thread of their own, so that they do not wait for a long repair."""
+    """Repairs damaged replicas, and has damaged leaders resign.
+
+    Resignations have a thread of their own, so that they do not wait for a long repair.
+    """
 
     def __init__(self, partitions: Partitions, peers: Peers, clock: Clock, workers: Workers | None) -> None:
         self._partitions = partitions
@@ -108,7 +111,10 @@ class Repairs:
         self._repairs = RepairSchedule("replica-repair", self._repair, clock, workers)
 
     def look_at(self, partitions: Iterable[TopicPartition]) -> None:
-        """Their damage or their roles have changed. Does not block."""
+        """Schedule the repairs and resignations that these partitions need, after their damage or roles have changed.
+
+        It does not block.
+        """
         for tp in partitions:
             partition = self._partitions.get(tp)
             if partition is not None and _needs_repair(partition):
@@ -117,7 +123,10 @@ class Repairs:
                 self._repairs.add(tp)
 
     def give_up(self, asked: GiveUp, respond: Callable[[GivenUp], None]) -> None:
-        """Does not block. Only the leader gives offsets up; the other replicas then repair theirs from it."""
+        """Queue an operator's request to give up lost offsets, without blocking.
+
+        Only the leader gives offsets up; the other replicas then repair theirs from it.
+        """
         self._asked.append((asked, respond))
         self._repairs.add(TopicPartition(asked.topic, asked.partition))
 
@@ -127,7 +136,10 @@ class Repairs:
         self._repairs.shutdown()
 
     def _resign(self, tp: TopicPartition) -> bool:
-        """A leader yields to an ISR member that has less damage, so the leadership cannot go round in a circle."""
+        """Have a damaged leader yield to an ISR member with less damage. Returns False if it must be looked at again.
+
+        Since the successor has less, the leadership cannot go round in a circle.
+        """
         partition = self._partitions.get(tp)
         log = None if partition is None else partition.leader_log()
         if partition is None or log is None or not (damage := damage_of(log)):
@@ -250,7 +262,10 @@ def _lost(logs: LogManager, log: PartitionLog, copies: Copies, held: dict[range,
 
 
 def _has_records(copy: Copy, offsets: range) -> bool | None:
-    """None if it does not tell. One that is damaged there may have had some."""
+    """Whether the copy has records at these offsets, or None if it does not tell.
+
+    One that is damaged there may have had some.
+    """
     if overlaps(offsets, copy.damage):
         return True
     try:
@@ -261,19 +276,25 @@ def _has_records(copy: Copy, offsets: range) -> bool | None:
 
 
 def _front(partition: Partition, log: PartitionLog) -> Front:
-    """Call this before reading the start, or a deletion between the two would look like missing files."""
+    """What the replica sees of its first files.
+
+    Call this before reading the start, or a deletion between the two would look like missing files.
+    """
     is_damaged, replicas = bool(log.missing and damage_of(log)), len(partition.assignment)
     return Front(stored_from(log), log.local_log_start_offset, is_damaged, partition.is_leader, replicas)
 
 
 def _lacks_front(partition: Partition, log: PartitionLog) -> bool:
-    """Does not block."""
+    """Whether the log's first files are gone, so that all copies must be asked for them. It does not block."""
     front = _front(partition, log)
     return log.start.asks_copies(front)
 
 
 def _pass_lost_front(partition: Partition, log: PartitionLog, copies: Copies) -> None:
-    """For a log that `_lacks_front`. Raises `ApiError` if the store does not answer."""
+    """Move the start of a log that `_lacks_front` past the records that no copy has.
+
+    Raises `ApiError` if the store does not answer.
+    """
     is_tiered, old = log.config.remote_storage_enable, log.recorded_start
     if copies.unreached or not (is_tiered or log.env.may_expire(log.topic_partition)):
         return  # as for retention, the store may know the topic as tiered
@@ -297,7 +318,7 @@ def _pass_lost_front(partition: Partition, log: PartitionLog, copies: Copies) ->
 
 
 def _awaits_start(partition: Partition, log: PartitionLog) -> bool:
-    """Does not block."""
+    """Whether a follower has to ask its leader about missing first files. It does not block."""
     if partition.is_leader or partition.leader_id not in partition.assignment:
         return False
     front = _front(partition, log)
@@ -305,7 +326,10 @@ def _awaits_start(partition: Partition, log: PartitionLog) -> bool:
 
 
 def _follow_start(partition: Partition, log: PartitionLog, peers: Peers) -> None:
-    """For a log that `_awaits_start`. Fetches carry only deletions, so a follower asks what its leader has passed."""
+    """Ask the leader which offsets it has passed, and pass them too, for a log that `_awaits_start`.
+
+    Fetches carry only deletions.
+    """
     leader = partition.leader_id
     log.change_start(events.LeaderAsked(_front(partition, log)))
     try:

@@ -23,7 +23,7 @@ class Finding(Enum):
 
 
 class Started(NamedTuple):
-    """With what the broker's start has found."""
+    """The replica is set up, with the doubt and the history that the broker's start has found."""
 
     doubt: Doubt
     history: History = History.OWN
@@ -74,7 +74,7 @@ class Cleared(NamedTuple):
 
 
 class IsrChanged(NamedTuple):
-    """By UpdateMetadata, which alone tells a follower that it has joined."""
+    """UpdateMetadata has described the ISR. Only that tells a follower that it has joined."""
 
     leader_epoch: int
     is_in_isr: bool
@@ -92,7 +92,7 @@ class LostRecords(NamedTuple):
 
 
 class DamageFound(NamedTuple):
-    """In a leader's log, while an ISR member has less."""
+    """The leader's log is damaged, and a member of the ISR has less damage."""
 
 
 class Disputes(NamedTuple):
@@ -111,7 +111,7 @@ class Fetched(NamedTuple):
 
 
 class StoreCompared(NamedTuple):
-    """With how long the leader still waits."""
+    """The leader has compared its log with the remote store. `wait` says how long it still waits."""
 
     wait: StoreWait
 

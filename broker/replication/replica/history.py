@@ -16,7 +16,10 @@ def stored_history(log: PartitionLog) -> History:
 
 
 def store_history(log: PartitionLog, history: History) -> None:
-    """A start finds `NEWER` by itself."""
+    """Store the history in the log's `unproven-history` file.
+
+    `NEWER` is not stored, since a start finds it by itself.
+    """
     store_history_mark(log, _REASONS.get(history))
 
 
@@ -29,5 +32,5 @@ def ends_after(log: PartitionLog, leader_epoch: int) -> bool:
 
 
 def history_at_adoption(log: PartitionLog, leader_epoch: int) -> History:
-    """Of a log with records and without a topic id, which takes that of a partition in `leader_epoch`."""
+    """The history of a log with records and no topic id, when it takes the id of a partition in `leader_epoch`."""
     return History.FOREIGN if ends_after(log, leader_epoch) else History.ADOPTED

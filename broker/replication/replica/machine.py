@@ -54,11 +54,13 @@ _CHANGING = threading.Lock()
 
 
 class Acknowledged:
-    """Of one partition, under its lock. Methods that take a log raise `StorageError`.
+    """The records that a leader has acknowledged without waiting for its followers.
 
-    Another leader may lack them. While the ISR is smaller than `min.insync.replicas`, they stay uncommitted for as long
-    as that lasts, so an empty file in the partition's directory says that the log has such records. A truncation then
-    sets them aside, also after a kill.
+    It is used under the partition's lock. Methods that take a log raise `StorageError`.
+
+    Another leader may lack these records. While the ISR is smaller than `min.insync.replicas`, they stay uncommitted
+    for as long as that lasts, so an empty file in the partition's directory says that the log has such records. A
+    truncation then sets them aside, also after a kill.
     """
 
     __slots__ = ("_marked_in", "end", "exposed_end")
@@ -75,7 +77,7 @@ class Acknowledged:
             self.exposed_end, self._marked_in = log.log_end_offset, log.directory
 
     def mark(self, log: PartitionLog) -> None:
-        """Before an append below `min.insync.replicas`."""
+        """Create the file `unreplicated-records`, before an append below `min.insync.replicas`."""
         if self._marked_in != log.directory:
             try:
                 watched(Path.touch, Path(log.directory, MARKER))
@@ -109,7 +111,10 @@ class Acknowledged:
 
 
 def _sync(directory: str) -> None:
-    """The log may have moved or gone, and its own writes report a failure of the disk."""
+    """Sync a directory, and ignore a failure.
+
+    The log may have moved or gone, and its own writes report a failure of the disk.
+    """
     with suppress(OSError):
         fsync_directory(directory)
 
@@ -137,7 +142,7 @@ def _isr_changed(state: ReplicaState, change: events.IsrChanged) -> ReplicaState
 
 
 def _hear_of(state: ReplicaState, leader_epoch: int) -> ReplicaState:
-    """Another broker leads in this epoch."""
+    """Mark a draining replica as handed over if another broker leads in a later epoch."""
     is_replaced = state.drain is Drain.DRAINING and leader_epoch > state.leader_epoch
     return state._replace(drain=Drain.HANDED_OVER) if is_replaced else state
 
@@ -160,7 +165,10 @@ def _lead_on(state: ReplicaState, leads: events.Leads) -> ReplicaState:
 
 
 def _take_over(state: ReplicaState, leads: events.Leads) -> ReplicaState:
-    """Its doubt ends, apart from what only the store can tell. Records win over the store by an unclean election."""
+    """Make the replica the leader.
+
+    Its doubt ends, apart from what only the store can tell. Records win over the store by an unclean election.
+    """
     state, wait = _lead_on(state, leads), _needed_wait(state)
     if not leads.is_tiered:
         wait = StoreWait.BRIEF if leads.may_be_stored and wait is StoreWait.UNTIL_COMPARED else StoreWait.NONE
@@ -190,7 +198,10 @@ def _clear(state: ReplicaState, _: events.Cleared) -> ReplicaState:
 
 
 def _plan(drain: Drain, state: ReplicaState, planned: events.DrainBegun | events.Chosen) -> ReplicaState:
-    """The ISR is not checked: the controller has chosen from it, and may know of a change first."""
+    """Give the replica its part in a planned change of leader, if that is for its current epoch.
+
+    The ISR is not checked: the controller has chosen from it, and may know of a change first.
+    """
     is_current = state.leader_epoch == state.told_epoch == planned.leader_epoch
     return state._replace(drain=drain) if is_current else state
 
@@ -205,7 +216,7 @@ def _lose(state: ReplicaState, _: object) -> ReplicaState:
 
 
 def _with_history(state: ReplicaState, found: events.HistoryFound | events.Started) -> ReplicaState:
-    """A log that stays out of the ISR is in doubt, so that it resigns from one."""
+    """Take the history that was found. A log that stays out of the ISR is in doubt, so that it resigns from one."""
     doubt = state.doubt or (Doubt.UNSURE if found.history.stays_out else Doubt.NONE)
     return state._replace(history=found.history, doubt=doubt, dispute=None)
 
@@ -284,7 +295,7 @@ class Replica:
         self._set(shared(ReplicaState()))
 
     def take(self, event: Event) -> ReplicaState:
-        """Returns the new state."""
+        """Apply an event to the replica's state, and return the new state."""
         with _CHANGING:
             before, took_writes = self.state, self.takes_writes
             self._set(state := shared(transition(before, event)))

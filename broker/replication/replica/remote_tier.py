@@ -59,7 +59,10 @@ class RemoteTier(Protocol):
         """How long a fetch waits for a download."""
 
     def read(self, log: PartitionLog, wanted: RemoteRead) -> FetchDataInfo | AwaitedRead | int:
-        """Does not block. A number is the offset at which to read instead, because no records lie before it."""
+        """Return the remote records, or an `AwaitedRead` for their download, without blocking.
+
+        A number is the offset at which to read instead, because no records lie before it.
+        """
 
     def find_offset(self, log: PartitionLog, timestamp: int, may_block: bool) -> TimestampAndOffset | None:
         """`fetch_offset_by_timestamp` over both tiers. Raises `StoreNeededError` or `ApiError`."""
@@ -83,7 +86,10 @@ class RemoteTier(Protocol):
 
 
 def remote_tier_of(tier: RemoteTier | None) -> RemoteTier:
-    """For records that only the store has. They are not out of range on a broker that lacks the store."""
+    """Return the remote tier, or raise KAFKA_STORAGE_ERROR on a broker without one.
+
+    Records that only the store has are not out of range there.
+    """
     if tier is None:
         raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "the records are remote, and this broker has no remote store")
     return tier

@@ -16,5 +16,8 @@ def take_over_start(log: PartitionLog, guidance: Guidance) -> None:
 
 
 def prepare_start_to_follow(log: PartitionLog, guidance: Guidance) -> None:
-    """Does not block or store, since the controller reports an unclean election until every replica is in sync."""
+    """Tell the log's start of the last unclean election, before the replica follows.
+
+    Does not block or store, since the controller reports an unclean election until every replica is in sync.
+    """
     take(log, Following(guidance.unclean_epoch))

@@ -160,5 +160,5 @@ def awaits_controller(state: ReplicaState) -> bool:
 
 
 def lasting_doubt(state: ReplicaState) -> Doubt:
-    """What the next start must know."""
+    """The doubt that the next start must know of. A leader that awaits the store's comparison counts as `LOST`."""
     return Doubt.LOST if state.store_wait is StoreWait.UNTIL_COMPARED else state.doubt

@@ -55,7 +55,10 @@ class DelayedDeleteRecords(DelayedOperation):
         return self.force_complete() if not still_pending else False
 
     def _is_shared(self, partition: Partition, offset: int) -> bool:
-        """Call this once the live replicas have the start."""
+        """Whether ZooKeeper has the start for any absent replica.
+
+        The first call has it written. Call this once the live replicas have the start.
+        """
         tp, starts = partition.topic_partition, self._missed_starts
         if starts is not None and tp not in self._shared:
             self._shared.add(tp)

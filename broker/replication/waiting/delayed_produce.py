@@ -27,7 +27,9 @@ Done = Callable[[Sequence[Any]], None]
 
 
 class DelayedProduce(DelayedOperation):
-    """Each batch is released when the high watermark passes it, or fails with the partition.
+    """The written batches of one partition that wait for their acknowledgement.
+
+    Each batch is released when the high watermark passes it, or fails with the partition.
 
     With acks=1 it waits only for the sync that `flush.messages` has asked for, and as in Kafka without a timeout. Those
     still waiting at the timeout get REQUEST_TIMED_OUT; their records stay.
@@ -47,7 +49,10 @@ class DelayedProduce(DelayedOperation):
         self._metrics = metrics
 
     def try_complete(self) -> bool:
-        """Several threads may check at once, because each batch is released by only one."""
+        """Release the batches whose wait is over.
+
+        Several threads may check at once, because each batch is released by only one.
+        """
         waiters = self._waiters
         if not waiters:
             return False

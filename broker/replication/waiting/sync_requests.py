@@ -16,7 +16,7 @@ from odradek.log.partition.partition_log import PartitionLog
 
 
 class SyncRequests:
-    """Thread-safe."""
+    """Passes leaders' requests for a sync to the rounds of their log directories. Thread-safe."""
 
     def __init__(self, logs: LogManager, delayed: DelayedOperations, action_queue: ActionQueue) -> None:
         self._rounds = logs.sync_rounds
@@ -56,7 +56,10 @@ class SyncRequests:
 
 
 def _run_if_on(thread: int, rounds: SyncRounds) -> None:
-    """Any thread may take an action, but only the one that has appended is known to be allowed to wait for the disk."""
+    """Run the round here if this is `thread`, and otherwise start it on another one.
+
+    Any thread may take an action, but only the one that has appended is known to be allowed to wait for the disk.
+    """
     if threading.get_ident() == thread:
         rounds.run_here()
     else:

@@ -43,7 +43,10 @@ Diverged = tuple[TopicPartition, PartitionFetchState, EpochEndOffset, int]
 
 
 class Alignment:
-    """Only the fetcher's thread uses it. `settle` takes the fetcher's lock, and the other entry points need it held."""
+    """Truncates a fetcher's logs where they differ from the leader's.
+
+    Only the fetcher's thread uses it. `settle` takes the fetcher's lock, and the other entry points need it held.
+    """
 
     def __init__(
         self,
@@ -194,7 +197,7 @@ class Alignment:
         self._followed.restart_at(tp, state, log, min(target.offset, log.log_end_offset), state.lag, phase)
 
     def _cut(self, partition: Partition, log: PartitionLog, offset: int, leader_high_watermark: int) -> bool:
-        """False if the log keeps its records for now."""
+        """Truncate the log at `offset`. Returns False if it keeps its records for now."""
         if self._histories.finds_reused_epoch(partition, log, offset):
             tp = partition.topic_partition
             self._states.put_last(tp, self._states[tp].with_(state=_COMPARING))
@@ -204,7 +207,7 @@ class Alignment:
         return self._truncation.truncate(partition, log, offset, leader_high_watermark)
 
     def on_out_of_range(self, tp: TopicPartition, state: PartitionFetchState, recorded_start: int) -> None:
-        """The leader does not have our offset: unclean leader, or its log start has moved past us."""
+        """Handle an offset that the leader lacks: it is an unclean leader, or its log starts after this one ends."""
         partition, log = self._followed.partition(tp)
         if partition is None or log is None:
             self._followed.mark_failed(tp)

@@ -40,7 +40,10 @@ class CopyComparisons:
         self._bytes_left = ROUND_BYTES
 
     def is_copy(self, partition: Partition, log: PartitionLog, epoch: int) -> bool | None:
-        """Returns None if the comparison needs another round. Raises `NO_ANSWER` if it has to be tried again."""
+        """Whether the log is a copy of its leader's.
+
+        Returns None if the comparison needs another round. Raises `NO_ANSWER` if it has to be tried again.
+        """
         try:
             found = self._compare(partition, log, epoch)
         except (LogError, CorruptRecordError):

@@ -50,7 +50,10 @@ def prepare_cuts(diverged: Iterable[tuple[Partition | None, int, EpochEndOffset]
 
 @dataclass(frozen=True, slots=True)
 class Truncation:
-    """Used under the fetcher's lock. Methods raise what `leader` and the log raise."""
+    """Decides whether a follower's log is cut, and cuts it.
+
+    Used under the fetcher's lock. Methods raise what `leader` and the log raise.
+    """
 
     leader: LeaderQueries
     report: Callable[[Partition], None]
@@ -79,7 +82,10 @@ class Truncation:
         partition.truncate_to(offset, salvages=True, is_committed=True)
 
     def _cut_above_high_watermark(self, partition: Partition, log: PartitionLog, offset: int) -> None:
-        """A high watermark lags, after a crash by seconds. Only a complete leader shows that nothing was committed."""
+        """Cut records above the high watermark, and set them aside if they may have been acknowledged.
+
+        A high watermark lags, after a crash by seconds. Only a complete leader shows that nothing was committed.
+        """
         tp, end, own = partition.topic_partition, log.log_end_offset, partition.replica.state
         count = end - max(offset, log.log_start_offset)
         is_unclean = own.guidance.unclean_epoch > (log.leader_epoch_cache.epoch_at(offset) or 0)
@@ -143,7 +149,7 @@ class Truncation:
         return offset
 
     def doubt_last_epoch(self, log: PartitionLog) -> bool:
-        """For a log whose latest leader epoch is above the leader's. True if that is taken for damage.
+        """Treat a last leader epoch above the leader's as damage if only one batch has it. Returns whether it did.
 
         No checksum covers a batch's epoch, and a start believes that of the last one. If no other batch has it, the
         scrub finds the batch contradicted by the earlier epoch, and the repair sets it aside.

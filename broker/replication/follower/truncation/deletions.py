@@ -32,13 +32,19 @@ logger = logging.getLogger("broker.replication.follower.truncation.deletions")
 
 @dataclass(frozen=True, slots=True)
 class Deletions:
-    """Used under the fetcher's lock. Methods raise what `ask` and the log raise."""
+    """Finds out whether a follower has missed a removed tombstone or marker, and then copies the log again.
+
+    Used under the fetcher's lock. Methods raise what `ask` and the log raise.
+    """
 
     ask: Callable[[Partition, int], LogSummary | None]
     truncation: Truncation
 
     def are_missed(self, partition: Partition, log: PartitionLog, records: Buffer, high_watermark: int) -> bool:
-        """Before `records` are appended that lie below the leader's `high_watermark`: no others are compacted."""
+        """Whether the follower may have missed a tombstone or marker that the leader has removed.
+
+        Call it before `records` are appended that lie below the leader's `high_watermark`: no others are compacted.
+        """
         end, way = log.log_end_offset, log.notes.catch_up
         if log.config.remote_storage_enable:  # it is not compacted any more, and its older records are shared
             return False
@@ -63,7 +69,10 @@ class Deletions:
         return way.is_stale and end < way.unknown_below and not is_complete(records, end)
 
     def copy_again(self, partition: Partition, log: PartitionLog) -> bool:
-        """False if the replica has to leave the ISR first."""
+        """Set the log's records aside, to fetch them all again.
+
+        Returns False if the replica has to leave the ISR first.
+        """
         self.truncation.lose(partition)
         if partition.replica.state.is_in_isr:
             return False
@@ -78,7 +87,10 @@ class Deletions:
 
 
 def _has_removed(partition: Partition, log: PartitionLog, way: CatchUp, told: LogSummary | None) -> bool:
-    """Unless the follower has missed a removal, it takes over the leader's record."""
+    """Whether the leader has removed a tombstone or marker that the follower lacks.
+
+    If not, the follower takes over the leader's `Removals`.
+    """
     end = log.log_end_offset
     if told is None or told.unknown_below < 0:
         theirs = Removals(unknown_below=way.until if log.config.compact else 0)
@@ -96,7 +108,10 @@ def _has_removed(partition: Partition, log: PartitionLog, way: CatchUp, told: Lo
 
 
 def _is_stale(partition: Partition, log: PartitionLog, is_first: bool) -> bool:
-    """Producers choose timestamps, so these count only for a replica in doubt: restored files may look new."""
+    """Whether a log that cleaners may not have waited for was last written `delete.retention.ms` ago or earlier.
+
+    Producers choose timestamps, so these count only for a replica in doubt: restored files may look new.
+    """
     state = partition.replica.state
     if not state.doubt and state.guidance.is_guarded:
         return False  # every cleaner has waited for it

@@ -36,7 +36,10 @@ _LATEST = -1
 
 
 def needs_comparison(partition: Partition, log: PartitionLog) -> bool:
-    """Never on a cluster that has had neither a restore nor a directory from elsewhere."""
+    """Whether the log must be compared with its leader's.
+
+    That never happens on a cluster that has had neither a restore nor a directory from elsewhere.
+    """
     return partition.replica.state.history is not History.OWN or _precedes_fork(partition, log)
 
 
@@ -47,7 +50,10 @@ def _precedes_fork(partition: Partition, log: PartitionLog) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Histories:
-    """Used under the fetcher's lock. Methods raise what the leader and the log raise."""
+    """Compares a follower's log with its leader's by their batches.
+
+    Used under the fetcher's lock. Methods raise what the leader and the log raise.
+    """
 
     read: ReadBatch
     truncation: Truncation
@@ -77,7 +83,7 @@ class Histories:
         return True
 
     def finds_reused_epoch(self, partition: Partition, log: PartitionLog, offset: int) -> bool:
-        """Before a truncation to `offset`. True if that would take committed records and leave differing ones.
+        """Whether a truncation to `offset` would take committed records and leave differing ones.
 
         Only a restore of ZooKeeper explains that. The log is then `NEWER`, and has to be compared.
         """
@@ -102,7 +108,10 @@ class Histories:
         return 0, False
 
     def _has_same_batch(self, partition: Partition, log: PartitionLog, offset: int) -> bool | None:
-        """None if either log has no batch there as its producer sent it."""
+        """Whether the leader has the same batch at `offset`.
+
+        None if either log has none there as its producer sent it.
+        """
         own = log.reading(lambda: stored_batch(log.local.segments, offset))
         if own is None or shows_compaction(own, min(offset, own.base_offset)):
             return None

@@ -38,12 +38,18 @@ def epoch_to_compare(log: PartitionLog) -> int | None:
 
 @dataclass(frozen=True, slots=True)
 class FollowerCuts:
-    """Used under the fetcher's lock. Methods raise what the leader and the log raise."""
+    """Makes a follower's log start where its leader's does.
+
+    Used under the fetcher's lock. Methods raise what the leader and the log raise.
+    """
 
     truncation: Truncation
 
     def start_over(self, partition: Partition, log: PartitionLog, leader_start: int, recorded_start: int) -> None:
-        """The leader's log starts after this one ends. `recorded_start` is negative unless it differs from that."""
+        """Empty the log and begin at the leader's start, which lies after this log's end.
+
+        `recorded_start` is negative unless it differs from `leader_start`.
+        """
         tp, end = partition.topic_partition, log.log_end_offset
         logger.warning(
             "%s: the leader's log start offset %d is above this replica's log end offset %d", tp, leader_start, end
@@ -61,7 +67,10 @@ class FollowerCuts:
             announce(log)  # the leader may have passed missing files
 
     def restore(self, partition: Partition, log: PartitionLog, leader_start: int) -> bool:
-        """For a log that `is_questionable`. False if it must not fetch yet, since it would then count as whole."""
+        """Arrange for a log that `is_questionable` to get the leader's earlier records again.
+
+        Returns False if it must not fetch yet, since it would then count as whole.
+        """
         own = partition.replica.state
         missing = self._missing_front(partition, log, leader_start)
         if missing is None:
