@@ -29,11 +29,15 @@ class Form:
         is_empty = written.value is None and self.python_type is not str
         if not is_empty and not isinstance(written.value, self.python_type):
             is_glued = self.python_type is dict and re.fullmatch(r"[\w.-]+[:=]\S.*", written.text)
-            raise written.error(f"{key} must be {self.noun}" + ("; write `key: value`" if is_glued else ""))
+            raise written.error(f"{key} must be {self.noun}" + ("; write `key: value`" if is_glued else self._advice()))
         self._check_content(written, key)
 
     def json_schema(self) -> dict[str, object]:
         return ({"description": self.about} if self.about else {}) | self._keywords()
+
+    def _advice(self) -> str:
+        """The end of the message for a value of another type."""
+        return ""
 
     def _check_content(self, written: Written, key: str) -> None:
         raise NotImplementedError
@@ -59,6 +63,16 @@ class TextForm(Form):
 
     def _keywords(self) -> dict[str, object]:
         return {"type": ["string", "number", "boolean"], "pattern": f"^(?:{self.pattern})$"}
+
+
+@dataclass(frozen=True)
+class ValueForm(TextForm):
+    """The value of a config. Inside braces, the text after a comma becomes a key that has no value."""
+
+    pattern: str = r"[\s\S]*"
+
+    def _advice(self) -> str:
+        return "; inside braces, put a value with commas in quotes"
 
 
 @dataclass(frozen=True)
@@ -122,6 +136,9 @@ class NamesForm(Form):
     python_type = dict
     noun = "a mapping"
 
+    def _advice(self) -> str:
+        return "; write `NAME: ...` for each, without dashes or brackets"
+
     def _check_content(self, written: Written, key: str) -> None:
         for name, each in written.pairs.items():
             self.name.check(Written(name, each.file, each.line), f"a name in {key}")
@@ -142,12 +159,18 @@ class KeysForm(Form):
     python_type = dict
     noun = "a mapping"
 
+    def _advice(self) -> str:
+        return f"; its keys are {', '.join(self.keys)}"
+
     def _check_content(self, written: Written, key: str) -> None:
         for name, each in written.pairs.items():
             if name in self.keys:
                 self.keys[name].check(each, name)
             elif not (self.ignored and re.search(self.ignored, name)):
-                raise each.error(f"unknown key {name[:_SHOWN]!r} in {key}{_suggestion(name, self.keys)}")
+                word = re.split(r"[:=\s]", name)[0]  # the rest is a value, which may be a password
+                advice = "; write `key: value`" if word != name else _suggestion(word, self.keys)
+                shown = word[:_SHOWN] + ("..." if word != name else "")
+                raise each.error(f"unknown key {shown!r} in {key}{advice}")
         for name in self.required:
             if name not in written.pairs:
                 raise written.error(f"{key} needs the key {name}")
@@ -168,6 +191,8 @@ class SecretForm(KeysForm):
         pairs = written.pairs
         if len(pairs) != 1 or not pairs.keys() <= self.keys.keys() or not all(each.text for each in pairs.values()):
             raise written.error(f"{key} must be {{env: VARIABLE}} or {{file: PATH}}; it never stands in this file")
+        if "env" in pairs and not re.fullmatch(r"[\w.-]+", pairs["env"].text):
+            raise written.error("env must be the name of a variable, without $")
 
     def _keywords(self) -> dict[str, object]:
         return super()._keywords() | {"type": "object", "minProperties": 1, "maxProperties": 1}

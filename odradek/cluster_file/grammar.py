@@ -14,6 +14,7 @@ from odradek.cluster_file.forms import (
     NamesForm,
     SecretForm,
     TextForm,
+    ValueForm,
 )
 from odradek.network.sasl.scram_credential import MAX_ITERATIONS, MECHANISMS, MIN_ITERATIONS
 
@@ -27,7 +28,7 @@ _TOPIC = TextForm("", r"(?!\.\.?$)[a-zA-Z0-9._-]{1,249}", "at most 249 letters, 
 _TOPICS = TextForm("", r"[a-zA-Z0-9._-]{1,249}\*?|\*", "a topic's name, or a prefix followed by *")
 _PREFIXES = "A name that ends with * is a prefix."
 
-_VALUE = TextForm("", r"[\s\S]*")
+_VALUE = ValueForm("")
 _CONFIGS = NamesForm(
     "All configs that differ from the brokers' defaults; others are removed. A key that ends in .ms takes durations "
     "such as 30d.",

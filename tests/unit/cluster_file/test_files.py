@@ -119,7 +119,10 @@ def test_json_with_tabs_is_read():
         ("topics: {t: {partitions: }}", "1: partitions must be an integer"),
         ("topics:\n t:\n  partitions:3", "2: t must be a mapping; write `key: value`"),
         ("topics: {t: {configs: {retention.ms: }}}", "1: retention.ms must be a single value"),
-        ("topics: [a, b]", "1: topics must be a mapping"),
+        ("topics: [a, b]", "1: topics must be a mapping; write `NAME: ...` for each, without dashes or brackets"),
+        ("users: {u: {consumes: [t]}}", "1: consumes must be a mapping; its keys are topics, groups, subjects"),
+        ("topics: {t: {configs: {cleanup.policy: compact,delete}}}", "put a value with commas in quotes"),
+        ("users: {u: {password: {env: $P}}}", "1: env must be the name of a variable, without $"),
         ("topics: {a b: }", "1: a name in topics must be at most 249 letters"),
         ("topics:\n\tt:", "2: invalid YAML or JSON: found character that cannot start any token"),
         ("topics:\n t:\n  partitions:\xa06\n  configs: {}", "; replace the no-break space"),
@@ -161,6 +164,13 @@ def test_a_mistake_is_named_with_its_line(text, message):
 )
 def test_a_misplaced_password_is_not_repeated(password):
     assert "hunter2" not in refusal(f"users:\n  u:\n    password: {password}\n")
+
+
+@pytest.mark.parametrize(
+    "keys", ["password:hunter2", "password=hunter2", "password hunter2", "password: {env: hunter2!}"]
+)
+def test_a_password_in_a_mistyped_key_is_not_repeated(keys):
+    assert "hunter2" not in refusal(f"users: {{u: {{{keys}}}}}")
 
 
 def test_an_object_of_two_files_is_refused(folder):
