@@ -11,6 +11,7 @@ from odradek.cluster_file.reading import parse_text
 from odradek.cluster_file.writing import to_text
 from odradek.network.client.connection_pool import ConnectionPool
 from tests.support.cluster_files import RISKY, guarded
+from tests.support.polling import eventually
 from tests.support.terminals import Output, running_command, terminal
 
 
@@ -331,6 +332,48 @@ class TestOnOdradek(OnEveryBroker):
         text = json.dumps({"topics": {f"batched-{number}": {"partitions": 100} for number in range(3)}})
         assert len(root.changes(text)) == 3
         assert sent.count("CreateTopics") == 3
+
+    def test_a_first_retention_is_risky_if_it_would_delete_records_with_old_timestamps(self, root):
+        root.ensure("topics: {imported: , mixed: , recent: , unused: }")
+        old, new = b'{"value": "v", "timestamp": 1000}\n', b'{"value": "v"}\n'
+        for topic, lines in {"imported": old, "mixed": old + new, "recent": new}.items():
+            assert root.run("produce", topic, "--input=json", stdin=lines).code == 0
+        text = "topics: {imported: &all {configs: {retention.ms: 30d}}, mixed: *all, recent: *all, unused: *all}"
+        assert {each[0] for each in root.changes(text) if each[4]} == {"imported", "mixed"}
+        assert not any(each[4] for each in root.changes(text.replace("30d", "-1")))
+
+    def test_a_first_flush_interval_is_risky_because_it_ends_the_default_syncs(self, root):
+        root.ensure("topics: {synced: }")
+        text = "topics: {synced: {configs: {flush.messages: %d}}}"
+        assert [root.changes(text % each)[0][4] for each in (1, 1000, 2**63 - 1)] == [False, True, True]
+
+    def test_a_higher_minimum_isr_is_risky_also_if_it_is_inherited(self, site, root):
+        root.ensure("topics: {lenient: {configs: {min.insync.replicas: 1}}}")
+        text = "topics: {lenient: {configs: {}}}"
+        assert root.changes(text) == [("lenient", "min.insync.replicas", "1", None, False)]
+        site.cluster.alter_configs(4, "", {"min.insync.replicas": "2"})
+        try:
+            eventually(lambda: root.changes(text) == [("lenient", "min.insync.replicas", "1", None, True)])
+        finally:
+            site.cluster.alter_configs(4, "", {"min.insync.replicas": None})
+
+    def test_replacing_a_credential_is_risky_unless_its_password_is_known_to_stay(self, site, root, tmp_path):
+        text = "users: {hardened: {password: {env: H}, mechanisms: {SCRAM-SHA-512: %d}, acls: [%s]}}"
+        rights, secrets = "{cluster: true, operations: alter}", {"environment": {"H": "h"}}
+        root.ensure(text % (4096, rights), **secrets)
+        logins = (root, site.as_user(tmp_path, "hardened", "h"))
+        assert [each.changes(text % (8192, rights), **secrets)[0][4] for each in logins] == [True, False]
+
+    def test_a_host_that_no_client_can_have_is_named(self, root):
+        text = "users: {far: {acls: [{topic: t, operations: all, permission: deny, host: '%s'}]}}"
+        assert "write 2001:db8:0:0:0:0:0:1" in root.apply(text % "2001:db8::1", "--dry-run").err
+        assert "is no IP address" in root.apply(text % "app.example", "--dry-run").err
+        assert root.apply(text % "2001:db8:0:0:0:0:0:1", "--dry-run").err == ""
+
+    def test_an_export_is_not_written_to_a_file_named_dash(self, root, monkeypatch):
+        monkeypatch.chdir(root.folder)
+        done = root.run("export", "-")
+        assert (done.code, "name a file" in done.err, list(root.folder.iterdir())) == (2, True, [])
 
     def test_a_topic_that_is_being_restored_is_skipped(self, site, root):
         root.ensure("topics: {restored: {partitions: 2, configs: {retention.ms: -1}}}")

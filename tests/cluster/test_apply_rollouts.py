@@ -75,6 +75,16 @@ def test_a_schema_that_the_registry_refuses_stops_everything(site, root):
     assert site.registry.versions("typed-value") == [1, 2]
 
 
+def test_a_weaker_compatibility_level_is_risky_for_a_subject_that_has_schemas(root):
+    text = "subjects: {%s: {schema: s.avsc, compatibility: %s}}"
+    root.write(record("S", "a"), "s.avsc")
+    root.ensure(text % ("promised", "BACKWARD"))
+    risks = [root.changes(text % ("promised", each))[0][4] for each in ("NONE", "FORWARD", "FULL")]
+    assert risks == [True, True, False]
+    assert not any(each[4] for each in root.changes(text % ("unpromised", "NONE")))
+    assert root.changes("default-compatibility: NONE")[0][4]
+
+
 def test_an_export_gives_an_empty_cluster_the_same_export(site, root, tmp_path, zookeeper):
     files = {
         "part.avsc": record("Part", "a"),

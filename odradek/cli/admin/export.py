@@ -33,6 +33,8 @@ def command(file: Path, bootstrap_server: str, force: bool, no_schemas: bool) ->
     FILE is YAML, or JSON if its name ends in .json. The schemas go into the folder `schemas` beside it. Passwords
     cannot be read, so each is named by a variable.
     """
+    if str(file) == "-":
+        raise CommandError("an export cannot go to standard output, because it has a folder of schemas; name a file", 2)
     with cluster(bootstrap_server) as client:
         found = read_cluster(client, warn=warn)
     found = replace(found, subjects={} if no_schemas else _subjects())

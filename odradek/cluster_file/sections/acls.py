@@ -23,6 +23,7 @@ from odradek.client.admin.acls import (
 from odradek.cluster_file.edits import Drift, Edit, Findings, Objection, Phase, Site, objections
 from odradek.cluster_file.model import Declaration
 from odradek.cluster_file.sections.users import login_name
+from odradek.network.server.connections.connection_info import java_host
 from odradek.timer.plurals import counted
 
 _FIRST = "with allow.everyone.if.no.acl.found, the resource's first ACL locks out all others"
@@ -65,6 +66,8 @@ def compare_acls(
             risk = "" if is_new or _is_guarded(rule, guarded) else _FIRST
         if not _is_address(rule.host):
             findings.notes.append(f"the host {rule.host} of an ACL is no IP address, so no client will match it")
+        elif "/" not in rule.host and (in_full := java_host(rule.host)) != rule.host:
+            findings.notes.append(f"no client will match the host {rule.host} of an ACL; write {in_full}")
         yield AclAddition(Phase.NEW_ACLS, (_drift(rule, None, "", risk),), rule)
     if not site.adds_only:
         surplus = {rule for rule in present - wanted if rule.principal in declaration.acls}

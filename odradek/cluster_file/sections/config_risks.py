@@ -65,12 +65,17 @@ _RISKS = {
 }
 
 
-def risk_of(key: str, before: str | None, after: str | None) -> str:
-    """The harm that a change of the value in effect can do; empty if none. None stands for the built-in default."""
+def risk_of(key: str, before: str, after: str | None, *, is_first: bool) -> str:
+    """The harm that a change of the value in effect can do; empty if none.
+
+    None stands for the built-in default. `is_first` says that the key was set nowhere before.
+    """
     if (risk := _RISKS.get(key)) is None:
         return ""
+    if is_first and key == "flush.messages":
+        before = "1"  # Odradek reports Kafka's default, but syncs before each acknowledgement until the key is set
     try:
-        applies = risk.applies(*(risk.default if each is None else each for each in (before, after)))
+        applies = risk.applies(before, risk.default if after is None else after)
     except ValueError:  # the broker refuses such a value
         return ""
     return risk.harm if applies else ""

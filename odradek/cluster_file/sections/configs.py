@@ -6,7 +6,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Self
 
-from odradek.client.admin.configs import GROUP_RESOURCE, TOPIC_RESOURCE, alter_many_configs, describe_configs
+from odradek.client.admin.configs import (
+    DEFAULT_CONFIG,
+    GROUP_RESOURCE,
+    TOPIC_RESOURCE,
+    alter_many_configs,
+    describe_configs,
+)
 from odradek.client.times import duration_text
 from odradek.cluster_file.edits import DENIALS, Drift, Findings, Phase, Site, ValidatedEdit, changed_keys, plain_error
 from odradek.cluster_file.model import Declaration
@@ -32,6 +38,8 @@ _UNITS_MS = {"minutes": 60_000, "hours": 3_600_000}
 @dataclass(frozen=True)
 class ConfigEdit(ValidatedEdit):
     values: Mapping[str, str | None]
+    in_effect: Mapping[str, str | None]
+    """The value that each changed key then has, also by inheritance; None for a built-in default that is not told."""
 
     @property
     def needs(self) -> str:
@@ -75,6 +83,11 @@ def overrides(kind: str, described: Described) -> dict[str, str]:
     }
 
 
+def is_built_in(entry: DescribeConfigsResourceResult | None) -> bool:
+    """Whether a config is set nowhere, not even for the brokers."""
+    return entry is not None and entry.config_source == DEFAULT_CONFIG
+
+
 def config_edits(
     site: Site, kind: str, wanted: Mapping[str, Mapping[str, str]], described: Mapping[str, Described]
 ) -> Iterator[ConfigEdit]:
@@ -84,8 +97,9 @@ def config_edits(
     with_synonyms = read_configs(site, kind, removing, Findings(), synonyms=True)
     for name, values in changes.items():
         entries = with_synonyms.get(name, described[name])
-        drifts = tuple(_drift(kind, name, key, entries.get(key), value) for key, value in values.items())
-        yield ConfigEdit(Phase.CONFIGS, drifts, values)
+        then = {key: _inherited(kind, entries[key]) if value is None else value for key, value in values.items()}
+        drifts = tuple(_drift(kind, name, key, entries.get(key), value, then[key]) for key, value in values.items())
+        yield ConfigEdit(Phase.CONFIGS, drifts, values, then)
 
 
 def compare_groups(site: Site, declaration: Declaration, findings: Findings) -> Iterator[ConfigEdit]:
@@ -125,10 +139,12 @@ def _meaning(text: str, config_type: int) -> object:
     return text.lower() if config_type == _BOOLEAN else text
 
 
-def _drift(kind: str, name: str, key: str, entry: DescribeConfigsResourceResult | None, value: str | None) -> Drift:
+def _drift(
+    kind: str, name: str, key: str, entry: DescribeConfigsResourceResult | None, value: str | None, then: str | None
+) -> Drift:
     if entry is None or entry.value is None:
         return Drift(kind, name, key, None, shown(key, value or ""))
-    risk = risk_of(key, entry.value, _inherited(kind, entry) if value is None else value)
+    risk = risk_of(key, entry.value, then, is_first=is_built_in(entry))
     before = shown(key, entry.value) + ("" if entry.config_source == _OWN_SOURCES[kind] else " (default)")
     return Drift(kind, name, key, before, None if value is None else shown(key, value), risk)
 

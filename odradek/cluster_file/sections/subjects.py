@@ -120,7 +120,7 @@ def compare_subjects(site: Site, declaration: Declaration, findings: Findings) -
     for name, spec in subjects.items():
         if name not in skipped and spec.compatibility and (level := _own_level(registry, name)) != spec.compatibility:
             kind = "registry" if name == REGISTRY_ITSELF else "subject"
-            drift = Drift(kind, name, "compatibility", level, spec.compatibility)
+            drift = Drift(kind, name, "compatibility", level, spec.compatibility, _risk(registry, name, spec))
             yield LevelEdit(Phase.LEVELS, (drift,), name, spec.compatibility)
     for name, position in (each for each in in_order(subjects) if each[0] not in skipped):
         schema, where = subjects[name].schemas[position], declaration.where("subject", name)
@@ -141,6 +141,18 @@ def _own_level(registry: RegistryAdmin, subject: str) -> str | None:
     return level
 
 
+def _level_in_force(registry: RegistryAdmin, subject: str) -> str:
+    return str(registry.config(subject, inherited=True).get("compatibility", "BACKWARD"))
+
+
+def _risk(registry: RegistryAdmin, subject: str, spec: SubjectSpec) -> str:
+    """The harm of a new level that drops a comparison with registered schemas; empty if it drops none."""
+    if _promises(_level_in_force(registry, subject)) <= _promises(spec.compatibility or "NONE"):
+        return ""
+    is_used = registry.subjects() if subject == REGISTRY_ITSELF else registry.versions(subject)
+    return "a weaker level admits schemas that consumers cannot read" if is_used else ""
+
+
 def _check_schema(
     registry: RegistryAdmin, subjects: _Subjects, name: str, content: Json | None, where: str, findings: Findings
 ) -> None:
@@ -151,7 +163,7 @@ def _check_schema(
         return
     reasons = registry.incompatibilities(name, content, None)
     if registry.versions(name):
-        now = str(registry.config(name, inherited=True).get("compatibility", "BACKWARD"))
+        now = _level_in_force(registry, name)
         default = subjects.get(REGISTRY_ITSELF, SubjectSpec()).compatibility
         then = subjects[name].compatibility or _own_level(registry, name) or default or now
         is_decided = _promises(now) <= _promises(then) if reasons else _promises(then) <= _promises(now)

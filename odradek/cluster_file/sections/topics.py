@@ -24,6 +24,7 @@ from odradek.cluster_file.edits import (
 )
 from odradek.cluster_file.model import MIN_ISR, Declaration, TopicSpec
 from odradek.cluster_file.sections.configs import ConfigEdit, config_edits, read_configs, shown
+from odradek.cluster_file.sections.first_retentions import mark_first_retentions
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_metadata import ClusterMetadata, TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -178,7 +179,8 @@ def _topic_edits(
     described = read_configs(site, "topic", list(wanted), findings)
     moves = {} if site.adds_only else {each.name: each for each in _factor_edits(site, specs, present, findings)}
     yield from moves.values()
-    for each in config_edits(site, "topic", wanted, described):
+    configs = list(config_edits(site, "topic", wanted, described))
+    for each in configs if site.adds_only else mark_first_retentions(site, configs, present, described):
         yield from _around_move(each, present[each.name], moves.get(each.name), described[each.name])
     for name, topic in present.items():
         if (count := specs[name].partitions or 0) > len(topic.partitions):
@@ -229,7 +231,7 @@ def _factor_edits(
 
 def _around_move(edit: ConfigEdit, topic: TopicMetadata, move: FactorEdit | None, described: Described) -> list[Edit]:
     """Marks a higher minimum ISR that leaves no replica to spare, and delays it until new replicas exist."""
-    least, now = (edit.values.get(MIN_ISR) or "").strip(), described.get(MIN_ISR)
+    least, now = (edit.in_effect.get(MIN_ISR) or "").strip(), described.get(MIN_ISR)
     if not least.isdecimal() or now is None or int(least) <= int(now.value or 1):
         return [edit]
     factor = move.factor if move else min(len(each.replicas) for each in topic.partitions.values())
@@ -241,4 +243,5 @@ def _around_move(edit: ConfigEdit, topic: TopicMetadata, move: FactorEdit | None
     if move is None:
         return [replace(edit, drifts=(*others, drift))]
     rest = replace(edit, drifts=others, values={key: value for key, value in edit.values.items() if key != MIN_ISR})
-    return [*([rest] if others else []), ConfigEdit(Phase.CONFIGS_OF_NEW_REPLICAS, (drift,), {MIN_ISR: least})]
+    later = replace(edit, phase=Phase.CONFIGS_OF_NEW_REPLICAS, drifts=(drift,), values={MIN_ISR: edit.values[MIN_ISR]})
+    return [*([rest] if others else []), later]

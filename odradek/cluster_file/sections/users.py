@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Self
+from typing import NamedTuple, Self
 
 from odradek.client.admin.users import list_users, new_password
 from odradek.cluster_file.edits import Drift, Edit, Findings, Objection, Phase, Site
@@ -85,15 +85,23 @@ def _edit(site: Site, name: str, spec: UserSpec, present: dict[str, int], findin
     wanted = {each: iterations or present.get(each, MIN_ITERATIONS) for each, iterations in named.items()}
     password, surplus = spec.password.read(), sorted(present.keys() - wanted.keys())
     setting = {each: iterations for each, iterations in wanted.items() if present.get(each) != iterations}
+    has_changed, doubt = _try_password(site, name, spec.password, password, present) if present else _Verdict()
+    risk = "it also sets the password, which was not compared" if doubt and not site.sets_passwords else ""
     drifts = [
-        Drift("user", name, f"{each} iterations", str(present[each]), str(iterations))
+        Drift("user", name, f"{each} iterations", str(present[each]), str(iterations), risk)
         if each in present
         else Drift("user", name, each, None, "")
         for each, iterations in setting.items()
     ]
-    if present and (changed := _password_drift(site, name, spec, password, present, findings)):
+    if has_changed:
         setting = wanted
-        drifts.append(changed)
+        drifts.append(Drift("user", name, "password", _HIDDEN, _HIDDEN, "clients with the old password are locked out"))
+    elif doubt and site.sets_passwords:
+        setting = wanted
+        drifts.append(Drift("user", name, "password", "(unknown)", _HIDDEN))
+    elif doubt:
+        cure = "" if password is None else "; --set-passwords sets it anyway"
+        findings.notes.append(f"the password of user {name} was not compared, because {doubt}{cure}")
     drifts += [
         Drift("user", name, each, "", None, "clients that use this mechanism are locked out") for each in surplus
     ]
@@ -101,25 +109,24 @@ def _edit(site: Site, name: str, spec: UserSpec, present: dict[str, int], findin
     return CredentialEdit(phase, tuple(drifts), spec.password, password, setting, surplus) if drifts else None
 
 
-def _password_drift(
-    site: Site, name: str, spec: UserSpec, password: str | None, present: dict[str, int], findings: Findings
-) -> Drift | None:
+class _Verdict(NamedTuple):
+    """What trying a password has shown."""
+
+    has_changed: bool = False
+    doubt: str = ""
+    """Why the password could not be tried; empty if it could."""
+
+
+def _try_password(site: Site, name: str, secret: Secret, password: str | None, present: dict[str, int]) -> _Verdict:
     if password is None:
-        doubt = f"{spec.password} has none"
-    elif not _uses_sasl(site):
-        doubt = "this listener has no SASL"
-    else:
-        verdicts = {each: _logs_in(site, name, each, password) for each in present}
-        if False in verdicts.values():
-            return Drift("user", name, "password", _HIDDEN, _HIDDEN, "clients with the old password are locked out")
-        if not (untried := [each for each, verdict in verdicts.items() if verdict is None]):
-            return None
-        doubt = f"this listener does not offer {' or '.join(untried)}"
-    if site.sets_passwords:
-        return Drift("user", name, "password", "(unknown)", _HIDDEN)
-    cure = "" if password is None else "; --set-passwords sets it anyway"
-    findings.notes.append(f"the password of user {name} was not compared, because {doubt}{cure}")
-    return None
+        return _Verdict(doubt=f"{secret} has none")
+    if not _uses_sasl(site):
+        return _Verdict(doubt="this listener has no SASL")
+    accepted = {each: _logs_in(site, name, each, password) for each in present}
+    if False in accepted.values():
+        return _Verdict(has_changed=True)
+    untried = [each for each, is_accepted in accepted.items() if is_accepted is None]
+    return _Verdict(doubt=f"this listener does not offer {' or '.join(untried)}" if untried else "")
 
 
 def _uses_sasl(site: Site) -> bool:
