@@ -114,7 +114,7 @@ class MovableFile(NamedFile):
             self.path = path
 
     def moved(self, path: str) -> None:
-        """The directory has been renamed: the file is now at `path`."""
+        """Use the file's new `path`, after its directory has been renamed."""
         with self._lock:
             self.path = path
 

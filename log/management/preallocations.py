@@ -26,7 +26,10 @@ _TRIALS: Final = 8
 
 
 class Preallocations:
-    """Those of the `.log` files in one log directory. Lock-free: a measurement replaces its findings as a whole."""
+    """The preallocated blocks of the `.log` files in one log directory.
+
+    Lock-free: a measurement replaces its findings as a whole.
+    """
 
     def __init__(self, logs: Callable[[], Iterable[PartitionLog]], path: str) -> None:
         self.is_found = False
@@ -38,7 +41,10 @@ class Preallocations:
         """The end of each log at the last measurement, and the segments that had such blocks."""
 
     def measure(self) -> int:
-        """Returns the bytes. It asks only about the files that have grown, or that had such blocks the last time."""
+        """Return the preallocated bytes.
+
+        It asks only about the files that have grown, or that had such blocks the last time.
+        """
         if self._is_futile:
             return 0
         earlier, suspects = self._findings[0], dict(self._findings[1])

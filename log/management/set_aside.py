@@ -41,14 +41,14 @@ _UNFINISHED = DELETED_SUFFIX
 
 
 def recount_set_aside(log: PartitionLog) -> None:
-    """After files have come or gone. An operator may also remove them by hand."""
+    """Count the log's `.salvaged` files again, after some have come or gone. An operator may remove them by hand."""
     with log.files_lock:
         if not log.offline:
             log.notes.count_set_aside(salvaged_names(log.directory))
 
 
 def set_aside_sizes(log: PartitionLog) -> dict[str, int]:
-    """By name. A log that never had any is not listed."""
+    """The sizes of the log's `.salvaged` files, by name. The directory is not read if the log never had any."""
     sizes = {}
     with suppress(FileNotFoundError):  # the directory has just been renamed
         for name in salvaged_names(log.directory) if log.notes.has_set_aside else ():
@@ -58,7 +58,7 @@ def set_aside_sizes(log: PartitionLog) -> dict[str, int]:
 
 
 def remove_set_aside(log: PartitionLog, names: Collection[str], reason: str) -> None:
-    """Names that are not those of its `.salvaged` files are ignored."""
+    """Delete the log's `.salvaged` files with these names. Other names are ignored."""
     with log.files_lock:
         for name in set_aside_sizes(log).keys() & names:
             unlink_if_exists(os.path.join(log.directory, name))
@@ -90,7 +90,7 @@ def copy_set_aside(source: PartitionLog, target: PartitionLog, max_bytes: int) -
 
 
 def _keep_returned(source: PartitionLog) -> None:
-    """Segment files that have returned would be deleted with the directory, so they are set aside first."""
+    """Set aside the segment files that have returned, which would otherwise be deleted with the directory."""
     if source.start.passed:
         remove_below_start(source)
     if (first := source.local.segments.first_base_offset or 0) > source.deleted_below:
@@ -124,7 +124,7 @@ def _write_part(target: PartitionLog, name: str, data: bytes, *, is_last: bool) 
 
 
 def _read_part(log: PartitionLog, name: str, position: int, size: int) -> bytes:
-    """Empty if the file has been removed, and with zeros for what the disk cannot read."""
+    """Read part of a file, with zeros for what the disk cannot read. It is empty if the file has been removed."""
     with suppress(FileNotFoundError), opened_with_spare(os.path.join(log.directory, name), os.O_RDONLY) as fd:
         size = max(0, min(size, watched(os.fstat, fd).st_size - position))
         return pread_around(fd, size, position, tries_all=True)[0]
@@ -133,7 +133,7 @@ def _read_part(log: PartitionLog, name: str, position: int, size: int) -> bytes:
 
 @contextmanager
 def superseding(log: PartitionLog) -> Iterator[None]:
-    """What is set aside inside is to be replaced by another compaction of the same records."""
+    """Mark the files set aside inside the block as superseded: another compaction of their records replaces them."""
     earlier = set(salvaged_names(log.directory))
     yield
     with log.io("setting the log aside"), log.files_lock:
@@ -145,7 +145,7 @@ def superseding(log: PartitionLog) -> Iterator[None]:
 
 
 def drop_returned(log: PartitionLog) -> None:
-    """For a replica that has caught up."""
+    """Delete the `.salvaged` files whose records the log has again. It is for a replica that has caught up."""
     cuts, log.notes.awaits_return = log.local.truncations, False
     try:
         returned = [name for name in set_aside_sizes(log) if _has_returned(log, name)]
@@ -160,7 +160,10 @@ def drop_returned(log: PartitionLog) -> None:
 
 
 def _has_returned(log: PartitionLog, name: str) -> bool:
-    """The same batch at the same offset has the same history, so damaged bytes before it have returned too."""
+    """Whether the log has the records of this `.salvaged` file again.
+
+    The same batch at the same offset has the same history, so damaged bytes before it have returned too.
+    """
     with closing(FileRecords(os.path.join(log.directory, name))) as records:
         file, own, last = records.open(), None, None
         for last in BatchScan(partial(read_at, file.fd), records.size, range(MAX_INT64)):

@@ -146,7 +146,10 @@ def replay_journal(log_dir: LogDir, threads: int) -> Head | None:
 
 
 def closing_threads(logs: Sequence[PartitionLog], at_least: int) -> int:
-    """A stop with many unflushed logs mostly waits for syncs, and those of several threads share the disk's work."""
+    """How many threads should close these logs.
+
+    A stop with many unflushed logs mostly waits for syncs, and those of several threads share the disk's work.
+    """
     return _syncing_threads(sum(log.local.unflushed_messages > 0 for log in logs), at_least)
 
 

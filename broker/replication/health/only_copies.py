@@ -26,7 +26,10 @@ _NAMED = 10
 
 
 def judge(partition: Partition, state: LeaderAndIsrPartitionState, *, takes_reports: bool) -> OnlyCopy:
-    """Returns `UNAFFECTED` unless the replica must do without a log. Call it once the replica has been told `state`."""
+    """Decide whether a replica must do without a log, because its lost one may be the only copy.
+
+    Returns `UNAFFECTED` if it need not. Call it once the replica has been told `state`.
+    """
     replica, logs, me = partition.replica, partition.environment.log_manager, partition.environment.broker_id
     if replica.state.doubt is not Doubt.LOST or replica.only_copy is OnlyCopy.GIVEN_UP:
         return OnlyCopy.UNAFFECTED
@@ -47,7 +50,10 @@ def judge(partition: Partition, state: LeaderAndIsrPartitionState, *, takes_repo
 
 
 def _may_start_empty(partition: Partition) -> bool:
-    """The transaction log's own `unclean.leader.election.enable` is set at its creation, and not by the operator."""
+    """Whether the operator allows unclean elections for the topic.
+
+    The transaction log's own `unclean.leader.election.enable` is set at its creation, and not by the operator.
+    """
     logs, topic = partition.environment.log_manager, partition.topic_partition.topic
     overrides = {} if topic == TRANSACTION_TOPIC else logs.topic_overrides(topic)
     return LogConfig.from_mapping(overrides, logs.default_config).unclean_leader_election_enable

@@ -44,7 +44,10 @@ _NOTICE_MS: Final = 30_000
 
 
 class SlowDisks:
-    """Thread-safe. It has no work while no disk is slow."""
+    """Takes replicas on slow disks out of their ISRs, and hands their leaderships over.
+
+    Thread-safe. It has no work while no disk is slow.
+    """
 
     def __init__(
         self,
