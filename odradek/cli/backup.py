@@ -162,7 +162,8 @@ def restore(
             restoration = Restoration(client, registry, run, names, replication_factor, warn)
             failures = restoration.restore(store, transfers, throttle or 0, on_progress)
     done = [(names[name], each) for name, each in sorted(run.topics.items()) if name not in failures]
-    rows(["TOPIC", "PARTITIONS", "SIZE"], [[name, len(each.partitions), _size(each.size)] for name, each in done])
+    if done or not is_for_people():
+        rows(["TOPIC", "PARTITIONS", "SIZE"], [[name, len(it.partitions), _size(it.size)] for name, it in done])
     problems = [f"topic {name} is not restored: {reason}" for name, reason in sorted(failures.items())]
     problems += [] if topics else [f"run {entry.number} lacks {each}" for each in _missing(entry)]
     if problems:
@@ -228,6 +229,8 @@ def _opened(place: str, store_config: Path | None, *, creates: bool = False) -> 
         try:
             if creates:
                 folder.mkdir(exist_ok=True)  # without its parents, which may be a disk that is not mounted
+        except FileNotFoundError:
+            raise CommandError(f"cannot create the folder {place}: its parent must exist") from None
         except OSError as error:
             raise CommandError(f"cannot create the folder {place}: {error.strerror}") from None
         place = folder.as_uri()

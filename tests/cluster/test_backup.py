@@ -91,9 +91,10 @@ def test_runs_are_restored_with_their_offsets_and_positions(cluster, client, run
     assert settings_of(client, "orders").own == {"segment.ms": "3600000"}
     assert [each.offset for each in cluster.produce("orders", "new", partition=0)] == [21]
     set_positions(client, Group("billing", False), {("orders", 1): (20, "")})
-    run("restore")
+    assert "topic orders was restored from this run before, and stays as it is" in run("restore").err
     assert cluster.committed("billing", "orders") == {1: 20}
-    assert "has been opened" in run("restore", "--run", 1, code=1).err
+    refused = run("restore", "--run", 1, code=1)
+    assert ("has been opened" in refused.err, refused.out) == (True, "")
     run("restore", "--run", 1, "--topic", "orders", "--as", "earlier")
     assert content(cluster.client_config, "earlier") == first
     assert cluster.committed("billing", "earlier") == {}
@@ -203,7 +204,7 @@ def test_an_open_transaction_is_named_and_left_out(cluster, run):
     [
         (["list", "{place}"], 1, "holds no backup"),
         (["check", "{place}/absent"], 1, "does not exist"),
-        (["create", "{place}/absent/below"], 1, "cannot create the folder"),
+        (["create", "{place}/absent/below"], 1, "its parent must exist"),
         (["create", ""], 2, "must not be empty"),
         (["create", "ftp://host/x"], 2, "must be s3://"),
         (["restore", "{place}", "--as", "x"], 2, "--as needs exactly one --topic"),

@@ -84,6 +84,8 @@ class Restoration:
             import_subjects(self.registry, self.run.subjects)
         self._restore_access()
         names = self._unfinished()
+        for name in sorted(self.names[each] for each in self.run.topics.keys() - names):
+            self.warn(f"topic {name} was restored from this run before, and stays as it is, with any newer records")
         failures = self._prepare(target, [source.topic(name) for name in names])
         failures |= self._configure(names - failures.keys(), self.warn)
         copier = Copier(
