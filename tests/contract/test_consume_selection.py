@@ -167,6 +167,16 @@ def test_a_reader_that_leaves_is_noticed_with_the_calls_of_macos(cluster, queue)
     assert committed(cluster, queue[2]) == {0: 0}
 
 
+SLOW_TARGET = """
+import time
+from odradek.cli.main import main
+from odradek.cli.records.sender import Sender
+send = Sender._send
+Sender._send = lambda *arguments: (time.sleep(0.6), send(*arguments))
+main()
+"""
+
+
 @linux_only("the content of a pipe")
 class TestReaders:
     @staticmethod
@@ -199,3 +209,22 @@ class TestReaders:
             ours.close()
             assert (process.wait(60), process.stderr.read()) == (0, b"")
         assert committed(cluster, queue[2]) == {0: offset}
+
+    @pytest.mark.parametrize("end", [["-e"], ["--max", "50"]])
+    def test_a_group_passes_only_what_produce_has_stored(self, cluster, end):
+        source, group, records = cluster.create_topic(), wire.fresh_name("group"), [*range(5), "x" * 3000, *range(44)]
+        small, large = cluster.create_topic(configs={"max.message.bytes": "2000"}), cluster.create_topic()
+        write(cluster, source, records)
+
+        def replay(target, *program):
+            command = [sys.executable, *program, "produce", "-b", cluster.bootstrap, target, "--input", "json"]
+            with running(cluster, source, "-g", group, "--from-beginning", "--json", *end) as process:
+                environment = {**os.environ, **python_environment()}
+                with subprocess.Popen(command, stdin=process.stdout, env=environment) as producer:
+                    process.stdout.close()
+                assert process.wait(60) == 0
+            return producer.returncode, committed(cluster, group)
+
+        assert replay(small, "-c", SLOW_TARGET) == (1, {0: 0})
+        assert replay(large, "-m", "odradek") == (0, {0: 50})
+        assert printed(cluster, large, "-e") == list(map(str, records))

@@ -39,6 +39,11 @@ class JsonValues:
         self._elements: int | None = None
         """How many the open array has had."""
 
+    @property
+    def has_uncut(self) -> bool:
+        """Whether complete values may be among the data that `cut` has put off."""
+        return self._arrived_size > 0
+
     def cut(self, data: bytes, *, is_last: bool) -> Iterator[bytes]:
         """The values that `data` completes, each as one line. Call it without data if none comes. Raises `BadLine`."""
         if data or is_last:

@@ -280,6 +280,8 @@ class _Feed:
         if self._layout is not None and not self._layout.tries_lines:
             self._values = self._values_from_here(self._layout)
         while not reader.is_finished and self._interrupts.number is None:
+            if due_ms is None and not (self._values is not None and self._values.has_uncut):
+                reader.confirm()
             wait_ms = _SIGNAL_CHECK_MS if due_ms is None else max(0, due_ms - self._clock.monotonic_ms())
             wait_s = min(wait_ms, _SIGNAL_CHECK_MS) / 1000
             if self._values is None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 import codecs
+import itertools
 import json
 import os
 import re
@@ -19,6 +20,7 @@ from odradek.client.errors import CommandError
 from odradek.network.inputs.json_text import parse_number
 from odradek.network.inputs.limits import LimitError, load_json
 from odradek.network.inputs.text_files import marked_encoding, may_become_mark
+from odradek.platform.pipe_rounds import begin_round
 from odradek.platform.streams import wait_for_input
 from odradek.timer.plurals import counted
 
@@ -76,10 +78,17 @@ class LineReader:
         self.has_bare_returns = False
         """Whether the first line is text with a CR inside, as in a file whose lines end with CR alone."""
         try:
-            self.is_live = not stat.S_ISREG(os.fstat(source.fileno()).st_mode)
-            """Whether a read may have to wait, as on a pipe or a terminal."""
+            mode = os.fstat(source.fileno()).st_mode
         except (OSError, ValueError):  # a stream in memory
-            self.is_live = False
+            mode = stat.S_IFREG
+        self.is_live = not stat.S_ISREG(mode)
+        """Whether a read may have to wait, as on a pipe or a terminal."""
+        self._rounds = itertools.count() if stat.S_ISFIFO(mode) else None
+
+    def confirm(self) -> None:
+        """Tell a pipe's writer that the records so far are stored. Call it first before anything is read."""
+        if self._rounds is not None:
+            begin_round(self._source, next(self._rounds))
 
     def read(self, wait_s: float | None = None) -> list[bytes]:
         """The lines that one read completes; none if nothing arrives within `wait_s`. Raises `BadLine`."""

@@ -11,6 +11,7 @@ from typing import BinaryIO, NamedTuple
 
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
+from odradek.platform.pipe_rounds import current_round
 from odradek.platform.streams import COUNTS_UNREAD_BYTES, unread_bytes
 from odradek.timer.clock import Clock
 
@@ -28,6 +29,7 @@ class Pipe:
 
     Bytes that have left the pipe are not taken yet: `head` reads a whole block, and drops most of it. They are taken
     once the reader has come back for more, or has stayed for `GRACE_MS`. Output that `is_complete` is taken when read.
+    A reader that counts rounds, as ``odradek produce`` does, has taken only what it has read in a round that has ended.
     """
 
     def __init__(self, out: BinaryIO) -> None:
@@ -38,6 +40,8 @@ class Pipe:
         """Whether a write has failed, or a socket has dropped what was not read."""
         self._sees_reads = COUNTS_UNREAD_BYTES
         """False until the system has reported unread bytes, for which one that cannot count them says 0."""
+        self._round: int | None = None
+        """The reader's round in which it had `read` that much, once it has shown one."""
         self.is_complete = False
         """Whether all the records that the user has asked for by their number are written."""
         self.written = self.read = self._taken = self._read_ms = 0
@@ -61,7 +65,10 @@ class Pipe:
         if self._has_lost_bytes:
             return self._taken
         unread = unread_bytes(self._out)  # before `is_closed`, since a reader's exit can empty the pipe
-        is_closed, read = self.is_closed(), self.written - unread
+        number, read = current_round(self._out), self.written - unread
+        if number is not None or self._round is not None:
+            return self._confirmed(number, read)
+        is_closed = self.is_closed()
         self._sees_reads = self._sees_reads or unread > 0
         has_stayed = now_ms - self._read_ms >= GRACE_MS
         if self.is_complete and not unread and not self._has_lost_bytes:
@@ -70,6 +77,14 @@ class Pipe:
             self._taken, self.read, self._read_ms = self.read, read, now_ms
         elif not is_closed and self.read == self.written and has_stayed:
             self._taken = self.written
+        return self._taken
+
+    def _confirmed(self, number: int | None, read: int) -> int:
+        """`taken` for a reader that counts rounds. The round's `number` must be observed after `read`."""
+        if number is not None:
+            if self._round is not None and number > self._round:
+                self._taken = self.read
+            self._round, self.read = number, read
         return self._taken
 
 
