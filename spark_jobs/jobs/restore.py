@@ -39,6 +39,7 @@ Place = tuple[str, int]
 ANY_PARTITION = -1
 # The open transaction of another producer must not hide what was written.
 _UNCOMMITTED = {"kafka.isolation.level": "read_uncommitted"}
+_IDENTITY = "xxhash64(key, value, timestamp) AS identity"
 # The most that a batch adds to its only record, and that a header adds to its key and value.
 _BATCH_BYTES, _HEADER_BYTES = 100, 10
 
@@ -99,17 +100,17 @@ def run(
         if with_schemas and not records_only:
             homes = {name for name, each in catalog.items() if each.cluster_id == plan.cluster_id}
             refused += steps.bring_schemas(archive.files, sources, registry, homes)
-        created = plan.create([new for name, new in unmerged.items() if catalog[name].settings is not None])
-        own = created | plan.unfinished()
+        created = plan.create({new: catalog[name] for name, new in unmerged.items()})
+        filled = _filled(server, sorted(set(names.values()) - created))
+        own = created | (plan.unfinished - _in_use(frame, server, plan.unfinished.intersection(filled)))
         if not wanted and not own:
             say(nothing)
             return {"records": 0} | ({"not_restored": refused} if refused else {})
-        filled = _filled(server, sorted(set(names.values()) - created))
         _say_what_stays(set(names.values()), own, filled)
         result = _write(frame, sink_options, wanted, target, keep_partitions, verify) if wanted else {"records": 0}
         if not result.get("mismatches"):
             for name, new in unmerged.items():
-                if new in own:
+                if new in own and (new in plan.unfinished or catalog[name].settings is None):
                     refused += steps.bring_settings(client, new, catalog[name], extents.get(name))
             if fresh := {name: new for name, new in unmerged.items() if new not in filled}:
                 refused += _move_groups(client, server, frame, catalog, fresh, wanted if keep_partitions else None)
@@ -130,14 +131,26 @@ def _check_absent(frame: Any, server: Mapping[str, str], topics: list[str]) -> N
     """Raise click.ClickException if one of these topics has an archived record, as after an earlier restore."""
     if not (filled := _filled(server, topics)):
         return
-    present = frame.sparkSession.read.format("odradek").options(**server, subscribe=",".join(filled)).load()
-    identity = ("topic", "xxhash64(key, value, timestamp)")
-    both = present.selectExpr(*identity).intersect(frame.selectExpr(*identity))
+    both = _identities(frame.sparkSession, server, filled).intersect(frame.selectExpr("topic", _IDENTITY))
     if doubled := sorted(row.topic for row in both.select("topic").distinct().collect()):
         raise click.ClickException(
             f"archived records are in {', '.join(doubled)} already, and would be doubled. Nothing was restored. After "
             "an interrupted restore, delete the topics that it has created; otherwise use --topics, --where or --to"
         )
+
+
+def _in_use(frame: Any, server: Mapping[str, str], topics: Collection[str]) -> set[str]:
+    """Return those of the topics that have other records than these, which the archived settings could delete."""
+    if not topics:
+        return set()
+    others = _identities(frame.sparkSession, server, topics).join(frame.selectExpr(_IDENTITY), "identity", "left_anti")
+    return {row.topic for row in others.select("topic").distinct().collect()}
+
+
+def _identities(spark: Any, server: Mapping[str, str], topics: Collection[str]) -> Any:
+    """Return the topic and a hash of each record that these topics have."""
+    present = spark.read.format("odradek").options(**server, subscribe=",".join(topics)).load()
+    return present.selectExpr("topic", _IDENTITY)
 
 
 def _write(

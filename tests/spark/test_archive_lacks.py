@@ -4,9 +4,12 @@ import pytest
 from confluent_kafka import Producer
 
 import odradek
+from odradek.copying import settings
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.schemas.framing import frame_head
 from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.spark_jobs.jobs import archive, mirror, restore
+from odradek.spark_jobs.jobs.backup import restored_topics
 from tests.spark.tables import Record, committed_records, send
 from tests.spark.test_archive_restore import invoke
 from tests.spark.test_mirror import topic_config
@@ -54,7 +57,10 @@ def test_subjects_are_restored_whole_with_the_highest_id(spark, small, tmp_path)
         assert "the id 2 belongs to another schema" in result["not_restored"][0]
 
 
-def test_a_repeated_restore_finishes_the_topics_that_it_has_created(spark, cluster, tmp_path, monkeypatch):
+@pytest.fixture
+def unfinished(spark, cluster, tmp_path, monkeypatch):
+    """A compacted topic, which a restore has created and has not written to."""
+
     def killed(*_):
         raise SystemExit(137)
 
@@ -66,9 +72,38 @@ def test_a_repeated_restore_finishes_the_topics_that_it_has_created(spark, clust
         patch.setattr(restore, "_write", killed)
         invoke(restore, cluster, tmp_path, exit_code=137)
     cluster.wait_topic(topic, 1)
+    return topic
+
+
+@pytest.mark.parametrize("has_written", [False, True])
+def test_a_repeated_restore_finishes_the_topics_that_it_has_created(cluster, tmp_path, unfinished, has_written):
+    if has_written:
+        invoke(restore, cluster, tmp_path, "--records-only")
+    options = ["--to", unfinished] if has_written else []
+    assert invoke(restore, cluster, tmp_path, *options)[0] == {"records": 1, "mismatches": []}
+    names, wanted = ("cleanup.policy", "retention.ms", "retention.bytes"), ["compact", "777777777", "-1"]
+    eventually(lambda: [topic_config(cluster, unfinished, each) for each in names] == wanted, "the settings")
+
+
+def test_an_unfinished_topic_that_is_in_use_keeps_its_settings(cluster, tmp_path, unfinished):
+    """Compaction or the archived retention could delete records that the archive does not have."""
+    send(cluster, unfinished, [Record(b"a", b"2")])
+    assert "gets neither the archived settings nor the groups" in invoke(restore, cluster, tmp_path)[1]
+    assert topic_config(cluster, unfinished, "cleanup.policy") == "delete"
+
+
+def test_a_plain_topic_is_restored_without_the_right_to_configs(spark, cluster, tmp_path, monkeypatch):
+    def denied(*_):
+        raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, "denied")
+
+    topic = make_topic(cluster, 1)
+    fill(cluster, topic, 1, 1)
+    invoke(archive, cluster, tmp_path, "--topics", topic)
+    cluster.delete_topic(topic)
+    monkeypatch.setattr(settings, "alter_configs", denied)
+    monkeypatch.setattr(restored_topics, "default_settings", lambda *_: {})
     assert invoke(restore, cluster, tmp_path)[0] == {"records": 1, "mismatches": []}
-    names = ("cleanup.policy", "retention.ms", "retention.bytes")
-    eventually(lambda: [topic_config(cluster, topic, each) for each in names] == ["compact", "777777777", "-1"], "them")
+    assert topic_config(cluster, topic, "retention.bytes") == "-1"
 
 
 def test_a_tombstone_that_was_cleaned_between_two_runs(spark, small, tmp_path):

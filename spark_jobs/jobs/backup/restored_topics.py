@@ -10,9 +10,20 @@ from collections.abc import Collection, Mapping
 
 import click
 
-from odradek.copying.settings import POLICY, RETENTION_BYTES, SIZE_LIMIT, Extent, default_settings, read_settings
+from odradek.copying.settings import (
+    POLICY,
+    RETENTION_BYTES,
+    SIZE_LIMIT,
+    TOMBSTONE_MS,
+    UNLIMITED,
+    Extent,
+    TopicSettings,
+    default_settings,
+    read_settings,
+)
 from odradek.log.records.compression.codecs import Codec
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.spark_jobs.jobs.backup.catalog import Topic
 from odradek.spark_jobs.jobs.target_topics import ensure_topics
 from odradek.spark_jobs.options.read import Partition
 from odradek.spark_jobs.options.write import WriteOptions
@@ -22,6 +33,15 @@ from odradek.timer.plurals import counted
 NEW_TOPIC_CONFIGS = {"retention.ms": "-1", "message.timestamp.type": "CreateTime"}
 _UNFINISHED = str(9 * 10**18)
 _KAFKAS_LIMIT = 1_048_588
+_KEEPING_ALL = {POLICY: "delete", RETENTION_BYTES: UNLIMITED}
+# What a new topic is taken to inherit if the login may not know.
+_KAFKAS_DEFAULTS = _KEEPING_ALL | {
+    SIZE_LIMIT: str(_KAFKAS_LIMIT),
+    TOMBSTONE_MS: "86400000",
+    "min.compaction.lag.ms": "0",
+}
+# An archive is a history, which a retention that nobody has chosen must not delete once it is restored.
+_KAFKAS_WEEK = ("retention.ms", "604800000")
 # By how much an `Extent` may overstate a record.
 _DOUBT_BYTES = 1024
 
@@ -45,6 +65,10 @@ class TargetTopics:
         self._existing = {name: len(each.partitions) for name, each in found.topics.items() if each.partitions}
         self._settings = read_settings(client, self._existing)[0]
         self.cluster_id = found.cluster_id
+        self.unfinished = {
+            topic for topic, each in self._settings.items() if each.own.get(RETENTION_BYTES) == _UNFINISHED
+        }
+        """The topics that this or an earlier restore has created, and that still need their settings."""
 
     def check(self, places: Collection[Partition]) -> None:
         """Raise click.ClickException if an existing topic cannot take the records for these partitions."""
@@ -64,24 +88,31 @@ class TargetTopics:
                     "increase that limit"
                 )
 
-    def create(self, with_settings: Collection[str]) -> set[str]:
+    def create(self, archived: Mapping[str, Topic]) -> set[str]:
         """Create the missing topics, each with room for its largest record, and return them.
 
-        Those ``with_settings`` are marked as unfinished.
+        A topic is marked only if its ``archived`` settings differ, because removing the mark needs AlterConfigs.
         """
         created = set()
         for topic in sorted(self._wanted.keys() - self._existing.keys()):
-            configs, largest = dict(NEW_TOPIC_CONFIGS), self._largest.get(topic, 0)
-            defaults = default_settings(self._client, topic)
-            if largest > int(defaults.get(SIZE_LIMIT, _KAFKAS_LIMIT)):
+            defaults = _KAFKAS_DEFAULTS | default_settings(self._client, topic)
+            configs = NEW_TOPIC_CONFIGS.copy()
+            if topic in archived and archived[topic].settings is not None:
+                configs |= {name: value for name, value in _KEEPING_ALL.items() if defaults[name] != value}
+                if restored_settings(archived[topic]).to_set(defaults | configs).items() - configs.items():
+                    configs[RETENTION_BYTES] = _UNFINISHED
+            if (largest := self._largest.get(topic, 0)) > int(defaults[SIZE_LIMIT]):
                 configs[SIZE_LIMIT] = str(max(largest, _KAFKAS_LIMIT))
-            if topic in with_settings:
-                configs[RETENTION_BYTES] = _UNFINISHED
-                configs |= {POLICY: "delete"} if defaults.get(POLICY, "delete") != "delete" else {}
             if not ensure_topics(self._options, {topic: self._wanted[topic]}, configs):
                 created.add(topic)
+                if configs.get(RETENTION_BYTES) == _UNFINISHED:
+                    self.unfinished.add(topic)
         return created
 
-    def unfinished(self) -> set[str]:
-        """Return the topics that an earlier restore has created, and has not given their settings."""
-        return {topic for topic, each in self._settings.items() if each.own.get(RETENTION_BYTES) == _UNFINISHED}
+
+def restored_settings(archived: Topic) -> TopicSettings:
+    """Return the archived settings that a restore gives to a topic, if they are safe there."""
+    own = dict(archived.settings or {})
+    if own.get(RETENTION_BYTES) == _UNFINISHED:
+        own[RETENTION_BYTES] = UNLIMITED
+    return TopicSettings(own, dict(archived.inherited.items() - {_KAFKAS_WEEK}))

@@ -8,15 +8,7 @@ from typing import Any
 import click
 
 from odradek.copying.groups import FAILURES, Group, Positions, set_positions
-from odradek.copying.settings import (
-    RETENTION_BYTES,
-    UNLIMITED,
-    Extent,
-    TopicSettings,
-    apply_settings,
-    for_copy,
-    settings_of,
-)
+from odradek.copying.settings import RETENTION_BYTES, UNLIMITED, Extent, apply_settings, for_copy, settings_of
 from odradek.copying.subjects import Subjects
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.schemas.errors import RegistryError
@@ -24,12 +16,11 @@ from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.spark_jobs.driver.session import Files, say
 from odradek.spark_jobs.jobs.backup.catalog import Catalog, Commit, Topic
 from odradek.spark_jobs.jobs.backup.levels import read_levels
+from odradek.spark_jobs.jobs.backup.restored_topics import restored_settings
 from odradek.spark_jobs.jobs.backup.schemas import Schemas, import_schemas
 from odradek.spark_jobs.jobs.backup.subjects import archived_subjects, around
 from odradek.timer.plurals import counted
 
-# An archive is a history, which a retention that nobody has chosen must not delete once it is restored.
-_KAFKAS_WEEK = ("retention.ms", "604800000")
 _WAY_OUT = "Nothing was restored. To restore the records although they may decode wrongly, add --no-schemas"
 
 
@@ -79,7 +70,7 @@ def bring_settings(client: ClusterClient, topic: str, archived: Topic, extent: E
     if archived.settings is None:
         say(f"warning: the archive lacks the settings of topic {topic}")
         return []
-    source = TopicSettings(archived.settings, dict(archived.inherited.items() - {_KAFKAS_WEEK}))
+    source = restored_settings(archived)
     settings = source.in_effect
     try:
         replicas = min(len(each.replicas) for each in client.topic(topic).partitions.values())
