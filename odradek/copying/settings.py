@@ -15,6 +15,8 @@ POLICY, RETENTION_MS, RETENTION_BYTES = "cleanup.policy", "retention.ms", "reten
 SIZE_LIMIT, TIMESTAMP_TYPE = "max.message.bytes", "message.timestamp.type"
 TOMBSTONE_MS = "delete.retention.ms"
 UNLIMITED = "-1"
+KAFKAS_WEEK = (RETENTION_MS, "604800000")
+"""The default retention. Since nobody has chosen it, it does not shorten that of a mirror or a restored archive."""
 LIMITS = (RETENTION_MS, RETENTION_BYTES, SIZE_LIMIT, TOMBSTONE_MS, "min.compaction.lag.ms")
 """The higher one of these is, the more a topic holds."""
 _OF_THE_CONTENT = {POLICY, TIMESTAMP_TYPE, *LIMITS}

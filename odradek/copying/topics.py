@@ -9,9 +9,12 @@ from odradek.client.admin.configs import TOPIC_RESOURCE, alter_configs
 from odradek.client.admin.topics import BROKER_DEFAULT, add_partitions, create_topic
 from odradek.cluster_file.export import REGISTRY_TOPICS
 from odradek.copying.settings import (
+    KAFKAS_WEEK,
     LIMITS,
     POLICY,
+    RETENTION_MS,
     TIMESTAMP_TYPE,
+    UNLIMITED,
     TopicSettings,
     default_settings,
     read_settings,
@@ -73,7 +76,7 @@ def bring_topics(
         wanted, mirrored = len(here.topics[name].partitions), _mirrored(settings[name])
         known = there.topics.get(copy)
         if known is None or known.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            configs = mirrored.to_set(default_settings(target, copy))
+            configs = _for_new_copy(mirrored, default_settings(target, copy))
             done += create_copy(target, copy, wanted, replication_factor, configs)
             continue
         _check(known.error, None, copy)
@@ -133,6 +136,13 @@ def changes_for(copy: TopicSettings, source: TopicSettings) -> dict[str, str]:
     if source.inherited.get(POLICY) == "compact" and copy.inherited.get(POLICY, "compact") != "compact":
         raised[POLICY] = "compact"
     return raised | {name: value for name, value in sorted(source.own.items()) if copy.own.get(name) != value}
+
+
+def _for_new_copy(source: TopicSettings, defaults: Mapping[str, str]) -> dict[str, str]:
+    """Return the settings of a new copy, which would inherit these `defaults`."""
+    if _limit(defaults.get(RETENTION_MS, UNLIMITED)) > _limit(KAFKAS_WEEK[1]):
+        source = source._replace(inherited=dict(source.inherited.items() - {KAFKAS_WEEK}))
+    return source.to_set(defaults)
 
 
 def _limit(value: str) -> float:

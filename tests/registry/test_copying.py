@@ -61,6 +61,14 @@ def test_a_mirror_keeps_the_brokers_defaults_that_were_in_effect(old, new, clien
     assert bring_topics(source, target, {"fresh": "fresh", "earlier": "earlier"}) == []
 
 
+def test_kafkas_default_week_does_not_shorten_a_new_mirror(clients):
+    unlimited = clients[0]
+    with odradek.Cluster() as plain, open_cluster({"kafka.bootstrap.servers": plain.bootstrap_servers}) as source:
+        plain.create_topic("weekly")
+        bring_topics(source, unlimited, {"weekly": "weekly"})
+    assert settings_of(unlimited, "weekly").in_effect["retention.ms"] == "-1"
+
+
 @pytest.mark.parametrize("context", ["", ":.eu:"])
 def test_a_topics_subjects_are_whole_and_no_id_is_assigned_again(old, new, context):
     source, target = (RegistryAdmin(each.schema_registry.url, subject=context or None) for each in (old, new))

@@ -11,6 +11,7 @@ from collections.abc import Collection, Mapping
 import click
 
 from odradek.copying.settings import (
+    KAFKAS_WEEK,
     POLICY,
     RETENTION_BYTES,
     SIZE_LIMIT,
@@ -40,8 +41,6 @@ _KAFKAS_DEFAULTS = _KEEPING_ALL | {
     TOMBSTONE_MS: "86400000",
     "min.compaction.lag.ms": "0",
 }
-# An archive is a history, which a retention that nobody has chosen must not delete once it is restored.
-_KAFKAS_WEEK = ("retention.ms", "604800000")
 # By how much an `Extent` may overstate a record.
 _DOUBT_BYTES = 1024
 
@@ -115,4 +114,4 @@ def restored_settings(archived: Topic) -> TopicSettings:
     own = dict(archived.settings or {})
     if own.get(RETENTION_BYTES) == _UNFINISHED:
         own[RETENTION_BYTES] = UNLIMITED
-    return TopicSettings(own, dict(archived.inherited.items() - {_KAFKAS_WEEK}))
+    return TopicSettings(own, dict(archived.inherited.items() - {KAFKAS_WEEK}))
