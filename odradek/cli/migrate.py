@@ -133,7 +133,7 @@ def _check_clusters(
     other: OtherCluster, source: ClusterClient, target: ClusterClient, choice: TopicChoice
 ) -> tuple[RegistryAdmin, RegistryAdmin] | None:
     """Refuse what cannot be moved. Returns the registries of the source and the target, if schemas are moved."""
-    with failures_reported(other.servers):
+    with other.failures_reported():
         listed = source.metadata()
     if listed.cluster_id is not None and listed.cluster_id == target.metadata([]).cluster_id:
         raise CommandError(f"the source and the target are the same cluster, {listed.cluster_id}", exit_code=2)

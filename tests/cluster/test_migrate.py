@@ -8,6 +8,7 @@ import pytest
 from confluent_kafka import Consumer
 from confluent_kafka import TopicPartition as Position
 
+import odradek
 from odradek.client.admin.origins import read_origins
 from odradek.client.groups.share_offsets import progress_of, set_start_offsets, start_offsets
 from odradek.cluster_file.export import read_cluster
@@ -252,6 +253,20 @@ def test_sparks_markers_are_committed_at_the_finish(move):
     commit(move.old, f"odradek-{topic}", topic, 500, marker)
     move.ok("--topic", topic, "--finish")
     assert committed(move.new, f"odradek-{topic}", topic) == (500, marker)
+
+
+def test_a_dry_run_says_that_a_target_without_an_authorizer_gets_no_acls(move, make_cluster):
+    acl = "acls add --principal User:ann --group audit --operation read"
+    assert run(*acl.split(), "-b", move.old.bootstrap).code == 0
+    lost = "Not moved: the ACLs, because the target has no authorizer"
+    assert lost in Move(move.old, make_cluster(["odradek"])).ok("--dry-run").out
+    assert lost not in move.ok("--dry-run").out
+
+
+def test_a_source_that_needs_a_login_names_its_own_option(move):
+    with odradek.Cluster(security="SASL_SSL") as old:
+        done = run("migrate", "--from", old.bootstrap_servers, "-b", move.new.bootstrap, "--request-timeout-ms", "2000")
+    assert (done.code, "--from-command-config" in done.err, "--command-config" in done.err) == (1, True, False), done
 
 
 def test_what_cannot_be_moved_is_refused(move):

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
 import click
 
-from odradek.cli.connection.client import F, new_client
+from odradek.cli.connection.client import F, failures_reported, new_client
 from odradek.cli.connection.client_keys import BOOTSTRAP
 from odradek.cli.connection.client_settings import ClientSettings, read_settings
 from odradek.cli.connection.profiles import Found, find
@@ -24,8 +25,18 @@ class OtherCluster(NamedTuple):
     option: str
 
     def client(self) -> ClusterClient:
-        """A new client. Use it within `failures_reported(self.servers)`. Raises CommandError."""
+        """A new client. Use it within `failures_reported`. Raises CommandError."""
         return new_client(self.servers, self.settings, self.option)
+
+    @contextmanager
+    def failures_reported(self) -> Iterator[None]:
+        """Turn the failures of requests into a CommandError whose advice names this cluster's own client file."""
+        try:
+            with failures_reported(self.servers):
+                yield
+        except CommandError as error:
+            error.args = (str(error).replace("--command-config", f"{self.option}-command-config"),)
+            raise
 
 
 def other_cluster_options(option: str, role: str) -> Callable[[F], F]:

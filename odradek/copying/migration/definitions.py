@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
+from odradek.client.admin.acls import list_acls
 from odradek.cluster_file.additions import add_missing
 from odradek.cluster_file.export import read_cluster
 from odradek.copying.acls import acls_for
 from odradek.copying.subjects import Subjects, import_subjects, read_subjects
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.timer.plurals import counted
 
@@ -43,10 +45,21 @@ class Definitions:
 
     def left_behind(self) -> list[str]:
         """Return what the operator has to bring, because no API gives it or the move is partial."""
-        users = sorted(read_cluster(self.source, (), warn=self.warn).users)
+        declared = read_cluster(self.source, (), warn=self.warn)
+        users = sorted(declared.users)
         found = [f"the SCRAM passwords of {', '.join(users)}: set them with `odradek users set`"] if users else []
+        if declared.acls and not _has_authorizer(self.target):
+            found.append("the ACLs, because the target has no authorizer")
         found.append("other passwords, TLS keys, delegation tokens and the brokers' own settings")
         found.append("the ids and sequence numbers of producers: they must restart")
         if self.is_partial:
             found.append("quotas, and ACLs on anything but these topics: a run without --topic brings them")
         return found
+
+
+def _has_authorizer(client: ClusterClient) -> bool:
+    try:
+        list_acls(client.call_any)
+    except ApiError as error:
+        return error.code is not ErrorCode.SECURITY_DISABLED
+    return True
