@@ -74,7 +74,10 @@ def fail_request(request: Request, broker: BrokerContext, error: BaseException) 
 
 
 def park_or_fail(request: Request, broker: BrokerContext, park: Callable[[Request], None]) -> None:
-    """A wait that cannot begin must not fail the other requests of the group, which may have taken effect."""
+    """Park a request, or fail it alone if that raises.
+
+    A wait that cannot begin must not fail the other requests of the group, which may have taken effect.
+    """
     try:
         park(request)
     except Exception as error:

@@ -41,7 +41,10 @@ MAX_EPOCH = 2**31 - 2**20
 
 
 def voided(state: PartitionState, used_epoch: int, *, is_declared: bool = False) -> PartitionState:
-    """For a state from a backup, whose leader and ISR may lack committed records, and whose next epochs were used."""
+    """Return a state from a backup without its leader, marked as restored, and with an epoch beyond `used_epoch`.
+
+    The backup's leader and ISR may lack committed records, and its next epochs were used.
+    """
     is_declared = is_declared or state.eligibility.is_declared
     eligibility = replace(state.eligibility, replicas=(), is_restored=True, is_declared=is_declared, deleted=())
     return replace(state, leader=NO_LEADER, leader_epoch=used_epoch + EPOCH_MARGIN, eligibility=eligibility)
@@ -257,7 +260,10 @@ class Ballot:
         return len(self._heard) >= count and spanned(self._heard, self.machines) >= machines
 
     def _left_for_others(self) -> int | None:
-        """With `min.insync.replicas=1`, a candidate that knows of no loss does not wait for ever."""
+        """Return how much longer to wait for the other replicas, or None if the wait has no limit.
+
+        With `min.insync.replicas=1`, a candidate that knows of no loss does not wait for ever.
+        """
         if self.min_isr > 1 or not self._may_be_complete(self._heard):
             return None
         return self._left(self.long_wait_ms if self.state.eligibility.is_restored else BRIEF_WAIT_MS, self._running_ms)
@@ -365,8 +371,11 @@ class Ballot:
         return self.reports[broker].end_offset == 0
 
     def _best(self, brokers: Iterable[int]) -> int:
-        """The first of equals. A log whose records have all been deleted has no last epoch, but is ahead of one that
-        ends among them. One that was found `AHEAD` stays so, whatever epochs the others have reached since."""
+        """Return the broker with the best reported log, and the first of equals.
+
+        A log whose records have all been deleted has no last epoch, but is ahead of one that ends among them. One that
+        was found `AHEAD` stays so, whatever epochs the others have reached since.
+        """
 
         def rank(broker: int) -> tuple[int, ...]:
             report = self.reports[broker]

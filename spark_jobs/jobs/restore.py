@@ -185,7 +185,10 @@ def _move_groups(
     names: Mapping[str, str],
     wanted: Mapping[Place, tuple[int, int]] | None,
 ) -> list[str]:
-    """Returns what could not be moved. ``wanted`` is None if the records have left their partitions."""
+    """Commit the archived groups' positions in the restored topics, and return what could not be moved.
+
+    ``wanted`` is None if the records have left their partitions.
+    """
     names = {name: new for name, new in names.items() if catalog[name].commits}
     if wanted is None:
         for new in names.values():
