@@ -179,8 +179,8 @@ def _topic_edits(
     described = read_configs(site, "topic", list(wanted), findings)
     moves = {} if site.adds_only else {each.name: each for each in _factor_edits(site, specs, present, findings)}
     yield from moves.values()
-    configs = list(config_edits(site, "topic", wanted, described))
-    for each in configs if site.adds_only else mark_first_retentions(site, configs, present, described):
+    edits = list(config_edits(site, "topic", wanted, described))
+    for each in edits if site.adds_only else mark_first_retentions(site, edits, present, described):
         yield from _around_move(each, present[each.name], moves.get(each.name), described[each.name])
     for name, topic in present.items():
         if (count := specs[name].partitions or 0) > len(topic.partitions):
