@@ -45,6 +45,8 @@ SHORT_FORMS = {
     "tests.simulation.operators.mutations": ["--seeds 300 no_election_waits_for_the_last_leader"],
     "tests.simulation.planned": ["0 1"],
     "tests.simulation.planned.mutations": ["no_leader_drains"],
+    "tests.simulation.power": ["0 1"],
+    "tests.simulation.power.mutations": ["a_round_does_not_sync"],
     "tests.simulation.real.drawn_damage": ["0 1"],
     "tests.simulation.real.mutations": ["--seeds 40 an_abort_commits"],
     "tests.simulation.restores": ["0 1"],

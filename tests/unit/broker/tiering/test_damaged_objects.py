@@ -15,7 +15,8 @@ small_chunks, tiered = reading.small_chunks, reading.tiered
 
 @pytest.fixture
 def jobs(tiered):
-    return PartitionJobs(tiered.partition, Mock(remote_logs=tiered.logs, settings=lambda: tiered.tiering.settings))
+    shared = Mock(remote_logs=tiered.logs, settings=lambda: tiered.tiering.settings, twins=Mock(has_twin=False))
+    return PartitionJobs(tiered.partition, shared)
 
 
 def fetch(tiered):
