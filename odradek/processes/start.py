@@ -93,7 +93,7 @@ def _log_to_standard_error(config: KafkaConfig) -> None:
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(formatter(config.get_str("odradek.log.format")))
     logging.getLogger().addHandler(handler)
-    logger.setLevel(logging.INFO)
+    logging.getLogger("processes").setLevel(logging.INFO)
 
 
 def _connect(launch: Launch) -> KazooSession:
