@@ -186,7 +186,7 @@ def test_the_end_of_a_drain_is_announced_only_if_fetches_are_refused_from_then_o
 
 
 def test_changes_of_role_and_doubt_are_logged_and_so_is_a_dropped_event(caplog):
-    caplog.set_level("DEBUG", "broker.replication.partition")
+    caplog.set_level("DEBUG", "broker.replication.replica.machine")
     replica = Replica("t-0")
     for event in (
         e.Started(Doubt.UNSURE),
