@@ -75,7 +75,7 @@ def _memory(page):
 
 
 def headline(page):
-    rows = (row(page) for row in (_throughput, _durable_writes, _memory, _latency, _failed_machine, _fresh_cluster))
+    rows = (row(page) for row in (_durable_writes, _throughput, _memory, _latency, _failed_machine, _fresh_cluster))
     head = f"| | Odradek | Its worst case | {_KAFKA} |\n|---|--:|--:|--:|\n"
     return head + "".join(f"| {' | '.join(row)} |\n" for row in rows)
 

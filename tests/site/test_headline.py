@@ -25,7 +25,7 @@ def test_each_throughput_stands_beside_its_worst_case():
         "| Rate, worst workload | 0.3 (commits) | 0.2 |\n"
         "# Synced writes on one machine\n| | Ratio |\n|---|\n| Median of 5 | 1.2 |\n| Best | 4 |\n| Worst: a | 0.4 |\n"
     )
-    throughput, durable = headline(rates + PUBLISHED).splitlines()[2:4]
+    durable, throughput = headline(rates + PUBLISHED).splitlines()[2:4]
     assert throughput.endswith("| 0.7 | 0.3 | 1 |")
     assert durable.endswith("| 1.2 | 0.4 | 1 |")
 
