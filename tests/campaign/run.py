@@ -19,10 +19,11 @@ from tests.campaign.share_checker import check_shares, count_shares
 from tests.campaign.share_load import SHARE_SETTINGS, ShareLoad
 from tests.campaign.workloads import BANKS, ONCE, PARTITIONS, QUEUES, Workloads
 from tests.campaign.zookeeper import ZooKeeper
-from tests.support.cluster import HOST, Cluster, Kind
+from tests.support.cluster import SYNCS, HOST, Cluster, Kind
 from tests.support.disks import FailingDisk
 
 SETTINGS = {
+    **SYNCS,
     "zookeeper.session.timeout.ms": "4000",
     # At a start; ZooKeeper may be away meanwhile.
     "zookeeper.connection.timeout.ms": "30000",

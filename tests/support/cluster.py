@@ -52,12 +52,14 @@ def features_for(kinds: Sequence[Kind]) -> dict[str, str]:
 def _test_defaults(kinds: Sequence[Kind]) -> dict[str, str]:
     """Under pytest, a cluster has small internal topics, and `kafka4` unless the test is marked `without_kafka4`.
 
-    Benchmarks start their clusters here too, and keep the broker's defaults.
+    Its brokers sync in the suite `mixed`, as they do when they replace Kafka's. Benchmarks start their clusters here
+    too, and keep the broker's defaults.
     """
     if tiers.running is None:
         return {}
     features = {} if tiers.running.get_closest_marker("without_kafka4") else features_for(kinds)
-    return {**_SMALL_INTERNAL_TOPICS, **features}
+    is_mixed = tiers.suite_of(tiers.running.nodeid.partition("::")[0].removeprefix("tests/")) == "mixed"
+    return {**_SMALL_INTERNAL_TOPICS, **features, **(SYNCS if is_mixed else {})}
 
 
 def main_module(tree: Path) -> str:

@@ -14,7 +14,7 @@ from odradek.network.client.security import client_security
 from odradek.network.protocol.message import Request
 from tests.campaign.production.plan import PREFIX, Topic
 from tests.support.certificates import Authority, server_settings
-from tests.support.cluster import CLOCK, KAFKA4, Broker, Cluster
+from tests.support.cluster import SYNCS, CLOCK, KAFKA4, Broker, Cluster
 from tests.support.ensemble import Ensemble
 from tests.support.sasl import jaas
 
@@ -30,6 +30,7 @@ SESSION_TIMEOUT_S = 18
 _SETUP_TIMEOUT_S = 280
 _SETTINGS = {
     **KAFKA4,
+    **SYNCS,
     "security.inter.broker.protocol": "SASL_SSL",
     "sasl.mechanism.inter.broker.protocol": "PLAIN",
     "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256",

@@ -27,7 +27,7 @@ from tests.campaign.zookeeper import ZooKeeper
 from tests.spark.conftest import local_session
 from tests.spark.s3 import SeaweedFs
 from tests.support.batches import iter_batches
-from tests.support.cluster import CLOCK, Cluster
+from tests.support.cluster import SYNCS, CLOCK, Cluster
 from tests.support.polling import eventually
 from tests.support.release_data import read
 from tests.support.replication import leader_of, read_back, seen_partitions
@@ -206,7 +206,7 @@ def run(directory: Path, minutes: float, seed: int) -> Run:
         stack.callback(lambda: zookeeper.server.stop())
         server.wait_ready()
         store = {SETTING: URL} | {f"{SETTING}.{name}": value for name, value in store_options(server).items()}
-        settings = SETTINGS | QUICK | store | {"remote.log.manager.task.interval.ms": "1000"}
+        settings = SETTINGS | SYNCS | QUICK | store | {"remote.log.manager.task.interval.ms": "1000"}
         cluster = Cluster(["odradek"] * BROKERS, directory / "cluster", f"{zookeeper.server.connect}/tiered", settings)
         stack.callback(cluster.kill)
         cluster.start()
