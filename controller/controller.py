@@ -51,13 +51,13 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrResponse
 from odradek.network.protocol.messages.stop_replica import StopReplicaResponse
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataResponse
-from odradek.timer.chance import Chance
-from odradek.timer.metrics import NULL_METRICS
+from odradek.platform.chance import Chance
+from odradek.reporting.metrics import NULL_METRICS
 from odradek.timer.worker import Workers
 
 if TYPE_CHECKING:
+    from odradek.reporting.metrics import Metrics
     from odradek.timer.clock import Clock
-    from odradek.timer.metrics import Metrics
     from odradek.timer.scheduler import ScheduledTask, Scheduler
 
 logger = logging.getLogger("controller.controller")

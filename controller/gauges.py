@@ -10,7 +10,7 @@ from odradek.controller.events.manager import ControllerState
 from odradek.controller.states import ReplicaStatus
 
 if TYPE_CHECKING:
-    from odradek.timer.metrics import Metrics
+    from odradek.reporting.metrics import Metrics
 
 _ZOOKEEPER_MODE = 4
 

@@ -31,7 +31,7 @@ def main() -> None:
         from odradek.cli.servers.template import run_template
 
         run_template(int(sys.argv[2]))
-    from odradek.dev.children.parent import end_with_parent
+    from odradek.platform.children.parent import end_with_parent
 
     is_child = end_with_parent()
     from odradek.platform.streams import prepare_streams

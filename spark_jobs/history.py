@@ -10,6 +10,7 @@ import click
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
+from odradek.reporting.plurals import counted
 from odradek.spark_jobs.connector.cluster import ClusterMetadata, data_loss_reporter
 from odradek.spark_jobs.connector.offsets.position import INITIAL, Position
 from odradek.spark_jobs.connector.offsets.resolve import earliest
@@ -37,7 +38,6 @@ from odradek.spark_jobs.tables.tail import Decoding, read_tail
 from odradek.spark_jobs.tables.views import open_view
 from odradek.spark_jobs.tables.writing.contract import check_values
 from odradek.timer.clock import SystemClock
-from odradek.timer.plurals import counted
 
 if TYPE_CHECKING:
     from pyspark.sql import DataFrame, SparkSession

@@ -42,7 +42,7 @@ COVERED_BY = {
     "odradek/platform/": f"{_CLUSTERS} {_REQUESTS} unit/log unit/network unit/cli",
     "odradek/registry/": f"{_HOUSE} registry",
     "odradek/cli/": f"{_HOUSE} {_NAMES} unit/cli contract/test_*command*.py",
-    "odradek/client/": f"{_HOUSE} unit/client client",
+    "odradek/client/": f"{_HOUSE} unit/client own_client",
     "odradek/container/": f"{_HOUSE} unit/container",
     "odradek/dev/faults/": f"{_CHAOS} cluster/test_injected_faults.py",
     "odradek/pytest_plugin/": _CHAOS,

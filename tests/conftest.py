@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from hypothesis import HealthCheck, settings
 
-from odradek.dev.children import child
+from odradek.dev import ports
 from tests import sized, tiers
 from tests.support.cluster import Cluster, running_cluster
 from tests.support.left_open import librdkafka_threads
@@ -79,8 +79,8 @@ def pytest_configure(config: pytest.Config) -> None:
     if worker:
         # Each worker has ports of its own: one of a broker that is down for a while is not free.
         number, workers = int(worker.removeprefix("gw")), int(os.environ["PYTEST_XDIST_WORKER_COUNT"])
-        size = len(child.PORTS) // workers
-        child.PORTS = child.PORTS[number * size : (number + 1) * size]
+        size = len(ports.PORTS) // workers
+        ports.PORTS = ports.PORTS[number * size : (number + 1) * size]
 
 
 @pytest.hookimpl(optionalhook=True)

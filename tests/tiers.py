@@ -55,7 +55,7 @@ ON_BOTH_BROKERS = (
 """Where the parameter "kafka" means that no broker of ours takes part."""
 
 _PORTABLE = (
-    "client/", "container/", "contract/", "differential/", "installation/", "registry/", "simulation/",
+    "own_client/", "container/", "contract/", "differential/", "installation/", "registry/", "simulation/",
     "site/", "unit/", "clients/test_client_settings.py", "clients/test_groups.py", "clients/test_groups_command.py",
     "clients/test_no_tracebacks.py", "clients/test_offsets_csv.py", "clients/test_schemas_page.py",
     "cluster/test_brokers_lost.py", "cluster/test_cluster_helpers.py", "cluster/test_controller.py",

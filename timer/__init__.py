@@ -1,1 +1,1 @@
-"""Time, threads and chance for all other packages: the clock, timers, purgatories, the scheduler and workers."""
+"""Time for all other packages: the clock, timers, purgatories, the scheduler and its workers, and delays."""

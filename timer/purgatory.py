@@ -11,7 +11,7 @@ from _thread import RLock
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from typing import Generic, TypeVar
 
-from odradek.timer.metrics import NULL_METRICS, Metrics
+from odradek.reporting.metrics import NULL_METRICS, Metrics
 from odradek.timer.timer import Timer, TimerTask
 from odradek.timer.worker import Worker, Workers
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import threading
 
+from odradek.reporting.metrics import NULL_METRICS, Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import NULL_METRICS, Metrics
 
 _THROTTLE_INTERVAL_MS = 300
 

@@ -13,9 +13,9 @@ import threading
 from collections.abc import Callable, Iterator
 from enum import Enum
 
+from odradek.reporting.metrics import NULL_METRICS, Metrics
 from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import NULL_METRICS, Metrics
 
 logger = logging.getLogger("timer.worker")
 

@@ -27,7 +27,7 @@ from odradek.log.records.record import Record, iter_records
 from odradek.log.records.validation.appends import validate_for_leader
 from odradek.log.recovery.loader import LoadOptions, open_log
 from odradek.network.allocator import keep_freed_memory
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 from odradek.timer.clock import SystemClock
 from odradek.timer.scheduler import ManualScheduler
 from tests.support.appends import append_as_leader

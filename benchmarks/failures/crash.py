@@ -31,7 +31,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from benchmarks.failures.waiting import wait
 from benchmarks.method.clusters import comparable_cluster, comparable_kraft
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import ZooKeeperServer
 from tests.support.cluster import CLOCK, Broker, Cluster
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from odradek.dev.polling import wait_until
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK
 
 

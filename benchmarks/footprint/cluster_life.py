@@ -23,7 +23,6 @@ from benchmarks.interference.aged.measure import WAIT_MS, at_rest, used_by, writ
 from benchmarks.interference.aged.requests import connect
 from benchmarks.method.clusters import comparable_cluster
 from benchmarks.method.targets import CLOCK, start_zookeeper
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -37,6 +36,7 @@ from odradek.network.protocol.messages.create_topics import (
 )
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.timer.polling import wait_until
 from tests.support.cluster import Broker, Cluster
 from tests.support.zookeeper import zookeeper_client
 

@@ -20,13 +20,13 @@ from benchmarks.method.raw_comparison import _add_tls_listeners
 from benchmarks.method.raw_topic import Brokers
 from benchmarks.method.rounds import log
 from benchmarks.method.targets import CLOCK, TICKS, children, kafka_command, resident_mb
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.log.directory.processes import process_directory
 from odradek.network.protocol.messages import alter_client_quotas as quotas
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
 from odradek.processes.count import usable_cores
+from odradek.timer.polling import wait_until
 from tests.reference.kafka import ReferenceUnavailableError, libraries
 from tests.support.certificates import Authority, of_listener, server_settings
 from tests.support.cluster import NO_SYNCS, SYNCS, Cluster, Kind

@@ -8,9 +8,9 @@ from functools import partial
 from pathlib import Path
 
 from benchmarks.method.targets import kafka_command
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.protocol.uuids import new_uuid, to_text
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from tests.reference import kraft
 from tests.reference.kafka import libraries
 from tests.support.cluster import Cluster, Kind

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from benchmarks.method.raw_topic import Brokers
 from benchmarks.method.rounds import Comparison, Found
 from benchmarks.method.targets import HOST
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.support.cluster import Cluster, Kind
 
 KINDS: tuple[Kind, ...] = ("odradek", "kafka")

@@ -14,7 +14,6 @@ from typing import Any
 
 from benchmarks.method.raw_clients import CLIENT_ID, WAIT_S, Committer, Fetcher, Producer, connect, records_in
 from benchmarks.method.targets import CLOCK, cpu_seconds
-from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
@@ -27,6 +26,7 @@ from odradek.network.protocol.messages.init_producer_id import InitProducerIdReq
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
+from odradek.timer.polling import wait_until
 
 _LATEST = -1
 _NUMBERS = itertools.count()

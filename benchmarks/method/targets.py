@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Protocol
 
-from odradek.dev.children.child import ManagedProcess, free_ports
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import ZooKeeperServer, find_java
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ProtocolError
@@ -19,6 +19,7 @@ from odradek.network.protocol.messages.create_topics import CreatableTopic, Crea
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.socket_wrappers import ConnectionFailed
+from odradek.platform.children.child import ManagedProcess
 from odradek.timer.clock import SystemClock
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -51,8 +51,7 @@ from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.broker.requests.dispatcher import Dispatcher
 from odradek.broker.requests.registry import handlers_for
 from odradek.broker.server.broker_server import BrokerServer
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from odradek.log.records.record import BatchBuilder
 from odradek.log.topic_partition import TopicPartition
@@ -71,6 +70,7 @@ from odradek.network.server.reactor.response_writer import ResponseWriter
 from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.requests.metrics import RequestMetrics
 from odradek.network.server.requests.request import ServerConnection
+from odradek.timer.polling import wait_until
 
 TOPIC = "t"
 _WARM_UP, _COUNTED = 20, 3

@@ -17,7 +17,7 @@ from typing import Any
 from pyspark.sql import SparkSession
 
 from benchmarks.method.targets import children
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from odradek.spark_jobs.driver.session import say
 from odradek.spark_jobs.jobs.target_topics import ensure_topics

@@ -24,12 +24,12 @@ from odradek.client.admin.origins import Origin, write_origins
 from odradek.client.groups.offsets import end_offsets
 from odradek.copying.copier.appender import PieceAppender
 from odradek.copying.copier.sides import Piece
-from odradek.dev.children.child import ManagedProcess
 from odradek.dev.zookeeper.apache import find_java
 from odradek.log.records.record import BatchBuilder
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.platform.children.child import ManagedProcess
 from tests.applications.packages import jars
 from tests.support.cluster import ROOT, Cluster, python_environment, running_cluster
 

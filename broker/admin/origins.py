@@ -19,7 +19,7 @@ from odradek.controller.zk.znodes.configs import without_conflict
 from odradek.controller.zk.znodes.origins import read_origin_znodes, write_origin_znode
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.origin_tags import Origin
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
 
 if TYPE_CHECKING:
     from odradek.controller.zk.client import ZkClient

@@ -36,9 +36,9 @@ from odradek.log.management.manager import LogManager
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import Connection
 from odradek.network.client.peer_connection import Openings, PeerConnection
+from odradek.reporting.metrics import Metrics
 from odradek.timer.clock import Clock
 from odradek.timer.executor import ThreadExecutor
-from odradek.timer.metrics import Metrics
 from odradek.timer.scheduler import Scheduler
 from odradek.timer.timer import SystemTimer
 from odradek.timer.worker import Workers

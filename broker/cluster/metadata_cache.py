@@ -20,7 +20,7 @@ from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataPartitionState, UpdateMetadataRequest
 from odradek.network.protocol.replica_tags import Standing, carried
 from odradek.network.protocol.uuids import ZERO_UUID
-from odradek.timer.sharing import shared
+from odradek.platform.interning import interned
 
 logger = logging.getLogger("broker.cluster.metadata_cache")
 
@@ -153,7 +153,7 @@ class MetadataCache:
         """Start with these topics, without leaders. Call it before the first `update`."""
         topics = {
             name: {
-                number: shared(PartitionMetadata(NO_LEADER, -1, (), assignment.replicas, ()))
+                number: interned(PartitionMetadata(NO_LEADER, -1, (), assignment.replicas, ()))
                 for number, assignment in znode.assignment.items()
             }
             for name, znode in stored.items()
@@ -407,7 +407,7 @@ def _merge_states(
             if not partitions:
                 del topics[topic]
         else:
-            partitions[partition] = shared(
+            partitions[partition] = interned(
                 PartitionMetadata(
                     state.leader,
                     state.leader_epoch,

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from odradek.broker.console.clients import Clients
     from odradek.network.client.cluster_client import ClusterClient
     from odradek.network.sasl.mechanism import Credential
-    from odradek.timer.chance import Chance
+    from odradek.platform.chance import Chance
     from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.console.room")

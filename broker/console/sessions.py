@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from odradek.network.client.cluster_client import ClusterClient
     from odradek.network.sasl.mechanism import Credential
-    from odradek.timer.chance import Chance
+    from odradek.platform.chance import Chance
     from odradek.timer.clock import Clock
 
 MAX_SESSIONS = 32

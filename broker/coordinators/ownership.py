@@ -17,8 +17,8 @@ from __future__ import annotations
 from typing import Generic, NamedTuple, TypeVar
 
 from odradek.network.protocol.errors import ErrorCode
+from odradek.platform.traced_lock import TracedLock
 from odradek.timer.backoff import Backoff
-from odradek.timer.traced_lock import TracedLock
 
 T = TypeVar("T")
 S = TypeVar("S")

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple, TypeVar
 
 from odradek.broker.monitoring.gauge_family import GaugeFamily
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 
 TICK_MS = 5_000
 _RESERVOIR = 1028  # samples kept by a histogram

@@ -15,8 +15,8 @@ from odradek.broker.quotas.limits import Limits, Share
 from odradek.broker.quotas.rates import UNLIMITED, QuotaRate, TokenBucket, Window
 
 if TYPE_CHECKING:
+    from odradek.reporting.metrics import Metrics
     from odradek.timer.clock import Clock
-    from odradek.timer.metrics import Metrics
 
 GROUP: Final = "kafka.server"
 EXPIRY_MS: Final = 3_600_000

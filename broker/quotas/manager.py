@@ -16,8 +16,8 @@ from odradek.network.addresses import ipv4_first
 
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
+    from odradek.reporting.metrics import Metrics
     from odradek.timer.clock import Clock
-    from odradek.timer.metrics import Metrics
 
 logger = logging.getLogger("broker.quotas.manager")
 

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 from odradek.log.errors import RecordFault
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
-from odradek.timer.metrics import NULL_METRICS, Meter, Metrics
+from odradek.reporting.metrics import NULL_METRICS, Meter, Metrics
 
 T = TypeVar("T")
 

@@ -38,8 +38,8 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
 from odradek.network.protocol.replica_tags import History
 from odradek.network.protocol.uuids import ZERO_UUID
-from odradek.timer.sharing import shared
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.interning import interned
+from odradek.platform.traced_lock import TracedLock
 
 logger = logging.getLogger("broker.replication.partition")
 
@@ -284,9 +284,9 @@ class Partition(LeaderSyncs):
             )  # fmt: skip
             return False
         self.controller_epoch = state.controller_epoch
-        self.assignment = shared(tuple(state.replicas))
-        self.adding_replicas = shared(tuple(state.adding_replicas))
-        self.removing_replicas = shared(tuple(state.removing_replicas))
+        self.assignment = interned(tuple(state.replicas))
+        self.adding_replicas = interned(tuple(state.adding_replicas))
+        self.removing_replicas = interned(tuple(state.removing_replicas))
         return True
 
     def _ensure_log(self, topic_id: bytes, *, is_new: bool) -> PartitionLog:
@@ -598,4 +598,4 @@ class Partition(LeaderSyncs):
 
 
 def _told(state: LeaderAndIsrPartitionState, recovery: LeaderRecoveryState) -> LeaderAndIsr:
-    return LeaderAndIsr(state.leader, state.leader_epoch, shared(tuple(state.isr)), recovery, state.partition_epoch)
+    return LeaderAndIsr(state.leader, state.leader_epoch, interned(tuple(state.isr)), recovery, state.partition_epoch)

@@ -13,8 +13,8 @@ from odradek.log.partition.leader_appends import Run
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
+from odradek.reporting.metrics import Meter
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import Meter
 
 AlterPartitionCallback = Callable[[LeaderAndIsr | ErrorCode], None]
 

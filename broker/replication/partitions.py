@@ -17,7 +17,7 @@ from odradek.broker.replication.partition import Partition
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
 
 
 class OfflineSlot:

@@ -6,7 +6,7 @@ from collections.abc import Hashable
 from typing import TypeVar
 
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.metrics import Metrics
+from odradek.reporting.metrics import Metrics
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.reusable import ReusablePurgatory
 from odradek.timer.timer import Timer

@@ -52,8 +52,8 @@ from odradek.log.records.append_types import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.replica_tags import DiskNotice, Duties
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.reporting.metrics import Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import Metrics
 from odradek.timer.scheduler import Scheduler
 from odradek.timer.worker import Workers
 

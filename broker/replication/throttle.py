@@ -17,8 +17,8 @@ from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.results import FetchParams
 from odradek.log.topic_partition import TopicPartition
+from odradek.reporting.metrics import Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import Metrics
 
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig

@@ -57,7 +57,7 @@ if TYPE_CHECKING:
     from odradek.controller.zk.client import ZkClient
     from odradek.log.topic_partition import TopicPartition
     from odradek.network.protocol.machine_tags import Machine
-    from odradek.timer.chance import Chance
+    from odradek.platform.chance import Chance
     from odradek.timer.clock import Clock
     from odradek.timer.news import News
 

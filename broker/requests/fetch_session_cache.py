@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
+from odradek.reporting.metrics import Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import Metrics
 
 INVALID_SESSION_ID = 0
 INITIAL_EPOCH = 0

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from odradek.broker.security.listeners import ListenerSecurity
+    from odradek.reporting.metrics import Metrics
     from odradek.timer.clock import Clock
-    from odradek.timer.metrics import Metrics
 
 logger = logging.getLogger("broker.security.certificate_watch")
 

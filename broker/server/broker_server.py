@@ -84,8 +84,8 @@ from odradek.log.files.handles import raise_descriptor_limit
 from odradek.network.server.requests.inline import NEVER
 from odradek.network.server.socket_server import SocketServer
 from odradek.platform import IS_WINDOWS
+from odradek.platform.chance import Chance, SystemChance
 from odradek.platform.page_cache import reports_evictions
-from odradek.timer.chance import Chance, SystemChance
 from odradek.timer.clock import Clock, SystemClock
 from odradek.timer.news import News
 from odradek.timer.scheduler import BackgroundScheduler

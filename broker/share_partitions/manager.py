@@ -14,9 +14,9 @@ from odradek.broker.share_partitions.partition import Services, SharePartition
 from odradek.broker.share_partitions.sessions import ShareSession, ShareSessions
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer.metrics import Metrics
+from odradek.platform.traced_lock import TracedLock
+from odradek.reporting.metrics import Metrics
 from odradek.timer.purgatory import DelayedOperation, Purgatory
-from odradek.timer.traced_lock import TracedLock
 
 SWEEP_MS = 10_000
 

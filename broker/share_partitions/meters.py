@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from odradek.broker.share_partitions.acknowledgements import AcknowledgeType
-from odradek.timer.metrics import Meter, Metrics
+from odradek.reporting.metrics import Meter, Metrics
 
 _GROUP = "kafka.server"
 

@@ -38,9 +38,9 @@ from odradek.log.files.file_range import LogFileRange, MemoryRange
 from odradek.log.records.batch import MAX_INT32
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.platform.traced_lock import TracedLock
 from odradek.timer.clock import SystemClock
 from odradek.timer.scheduler import ScheduledTask, Scheduler
-from odradek.timer.traced_lock import TracedLock
 
 _new = tuple.__new__  # a third of the time of a named tuple's constructor
 _RENEW, _ACCEPT = AcknowledgeType.RENEW, AcknowledgeType.ACCEPT

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator
 
 from odradek.broker.quotas.rates import QuotaRate, TokenBucket, Window
 from odradek.broker.tiering.settings import TieringSettings
+from odradek.reporting.metrics import Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import Metrics
 
 _RECHECK_MS = 1_000
 """The longest pause, so that a new limit takes effect."""

@@ -33,7 +33,7 @@ from odradek.log.remote.manifest import Manifest
 from odradek.log.remote.remote_logs import RemoteLogs
 from odradek.log.remote.store.interface import StoreError
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
 
 _AFTER_UPLOAD_MS = 1_000
 """How soon local retention follows an upload."""

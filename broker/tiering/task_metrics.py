@@ -11,7 +11,7 @@ from typing import NamedTuple
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.remote.leader.local_segments import upload_lag_ms
 from odradek.log.remote.manifest import Manifest
-from odradek.timer.metrics import Metrics
+from odradek.reporting.metrics import Metrics
 
 _GROUP, _TYPE = "kafka.server", "BrokerTopicMetrics"
 _METERS = (

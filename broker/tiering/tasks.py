@@ -17,9 +17,9 @@ from odradek.broker.tiering.twins import LOOK_MS, TwinWatch
 from odradek.log.remote.remote_logs import RemoteLogs
 from odradek.log.remote.store.layout import manifests_prefix
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
+from odradek.reporting.metrics import Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import Metrics
 from odradek.timer.worker import Worker, Workers
 
 SCAN_MS = 1_000

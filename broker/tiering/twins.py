@@ -25,7 +25,7 @@ from odradek.log.remote.intent import Contradiction
 from odradek.log.remote.presence import Presence, load_presence, save_presence
 from odradek.log.remote.store.interface import Conflict, Damaged, Store, StoreError
 from odradek.log.remote.store.layout import presence_key
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
 from odradek.timer.clock import Clock
 
 LOOK_MS: Final = 3_000

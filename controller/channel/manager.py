@@ -21,14 +21,14 @@ from odradek.network.client.peer_connection import Openings, PeerConnection
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.message import Request, Response
 from odradek.network.socket_wrappers import SocketWrapper
+from odradek.reporting.metrics import NULL_METRICS
 from odradek.timer.lasting import Lasting
-from odradek.timer.metrics import NULL_METRICS
 from odradek.timer.news import AGAIN_MS, of_error
 from odradek.timer.worker import Worker, Workers
 
 if TYPE_CHECKING:
+    from odradek.reporting.metrics import Metrics
     from odradek.timer.clock import Clock
-    from odradek.timer.metrics import Metrics
 
 logger = logging.getLogger("controller.channel.manager")
 

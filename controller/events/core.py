@@ -15,7 +15,7 @@ from odradek.controller.state_machines.partitions import PartitionStateMachine
 from odradek.controller.state_machines.replicas import ReplicaStateMachine
 from odradek.controller.zk.client import ZkClient
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
 
 
 @dataclass(slots=True)

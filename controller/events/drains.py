@@ -48,7 +48,7 @@ from odradek.network.protocol.replica_tags import (
     carried,
     tags_of,
 )
-from odradek.timer.metrics import NULL_METRICS, Metrics
+from odradek.reporting.metrics import NULL_METRICS, Metrics
 
 logger = logging.getLogger("controller.events.drains")
 

@@ -15,12 +15,12 @@ from enum import Enum
 from operator import itemgetter
 from typing import TYPE_CHECKING
 
-from odradek.timer.metrics import NULL_METRICS
+from odradek.reporting.metrics import NULL_METRICS
 from odradek.timer.worker import Worker, Workers
 
 if TYPE_CHECKING:
+    from odradek.reporting.metrics import Histogram, Metrics
     from odradek.timer.clock import Clock
-    from odradek.timer.metrics import Histogram, Metrics
 
 logger = logging.getLogger("controller.events.manager")
 

@@ -21,7 +21,7 @@ from odradek.controller.zk.ops import Code, Delete
 from odradek.controller.zk.znodes.payloads import PartitionState
 from odradek.controller.zk.znodes.restore_mark import RESTORE_MARK
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 logger = logging.getLogger("controller.partitions.restores")
 

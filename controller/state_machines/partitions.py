@@ -32,7 +32,7 @@ from odradek.controller.zk.znodes.access import ControllerMovedError
 from odradek.controller.zk.znodes.log_starts import read_starts
 from odradek.controller.zk.znodes.payloads import NO_LEADER, PartitionState
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.sharing import shared
+from odradek.platform.interning import interned
 
 logger = logging.getLogger("controller.state_machines.partitions")
 
@@ -280,7 +280,7 @@ class PartitionStateMachine:
         for partition in partitions:
             live = tuple(item for item in context.replicas(partition) if context.is_replica_online(item, partition))
             if live:
-                states[partition] = shared(PartitionState(live[0], 0, live, context.epoch))
+                states[partition] = interned(PartitionState(live[0], 0, live, context.epoch))
             else:
                 logger.error(
                     "No live replica among %s to lead new partition %s", context.replicas(partition), partition

@@ -17,7 +17,7 @@ from odradek.controller.zk.znodes.machines import machine_by_broker, read_machin
 from odradek.controller.zk.znodes.payloads import ReplicaAssignment, TopicZnode, encode_config, encode_topic
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import new_uuid
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
 
 Assignment = Mapping[int, Sequence[int]]
 

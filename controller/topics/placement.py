@@ -10,7 +10,7 @@ from typing import Final
 from odradek.controller.elections.quorum import DEFAULT_REPLICAS
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
 
 MOST_PARTITIONS: Final = 200_000
 """Of a topic. Its znode would need more than twice ZooKeeper's largest (1 MB), and the plan alone a GB for ten million:

@@ -19,9 +19,9 @@ from odradek.log.partition.damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import watched
+from odradek.platform.traced_lock import TracedLock, waiting_for
 from odradek.timer.clock import Clock
 from odradek.timer.news import News, of_error
-from odradek.timer.traced_lock import TracedLock, waiting_for
 
 logger = logging.getLogger("log.cleaner.manager")
 

@@ -18,8 +18,8 @@ from odradek.log.partition.damage import suspect
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.helper_process import HelperError
+from odradek.reporting.metrics import NULL_METRICS, Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.throttler import Throttler
 from odradek.timer.worker import OnError, Worker, Workers
 

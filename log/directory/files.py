@@ -21,7 +21,7 @@ from odradek.log.files.names import CLEAN_SHUTDOWN_FILE, LOCK_FILE
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import full_sync, watched_close
 from odradek.platform.files import fs, locks
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
 
 logger = logging.getLogger("log.directory.files")
 

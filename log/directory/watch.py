@@ -17,8 +17,8 @@ from odradek.log.directory.admission import CHECK_MS, HUNG_MS, SLOW_MS
 from odradek.log.directory.log_dir import Lane, LogDir, Surroundings
 from odradek.log.directory.reserves import Reserves
 from odradek.platform.disk import AWAITED, CALLS, Block, path_of
+from odradek.platform.traced_lock import TracedLock, first_in_line
 from odradek.timer.executor import Work, run_logged
-from odradek.timer.traced_lock import TracedLock, first_in_line
 from odradek.timer.worker import Worker, Workers
 
 if TYPE_CHECKING:

@@ -19,8 +19,8 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import full_sync, watched, watched_close, watched_read
 from odradek.platform.files import fs, read_bytes
-from odradek.timer.sharing import shared
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.interning import interned
+from odradek.platform.traced_lock import TracedLock
 
 logger = logging.getLogger("log.files.checkpoint")
 
@@ -102,7 +102,7 @@ class CheckpointFile(NamedFile, Generic[T]):
         self.path = os.fspath(path)
         self._format = format_entry
         self._parse = parse_entry
-        self._log_directory = shared(log_directory or os.path.dirname(self.path))
+        self._log_directory = interned(log_directory or os.path.dirname(self.path))
         self.lock = TracedLock()
 
     def create_if_absent(self) -> None:

@@ -15,8 +15,8 @@ from odradek.log.files.spare_descriptors import with_spare
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import watched
 from odradek.platform.files import fs
-from odradek.timer.sharing import shared
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.interning import interned
+from odradek.platform.traced_lock import TracedLock
 
 if sys.platform != "win32":
     import resource
@@ -95,8 +95,8 @@ class NamedFile:
     def path(self, path: str) -> None:
         directory, _, name = path.rpartition(os.sep)
         # Without a directory, or in the root, the path is all name.
-        self._name = shared(name if directory else path)
-        self._directory = shared(directory)
+        self._name = interned(name if directory else path)
+        self._directory = interned(directory)
 
     def is_in(self, directory: str) -> bool:
         return self._directory == directory

@@ -10,7 +10,7 @@ from enum import StrEnum
 
 from odradek.log.errors import LogError
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.chance import Chance, random_uuid
+from odradek.platform.chance import Chance, random_uuid
 
 LOG_SUFFIX = ".log"
 INDEX_SUFFIX = ".index"

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from odradek.platform.disk import watched, watched_close
 from odradek.platform.files import fs
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
 
 T = TypeVar("T")
 

@@ -11,9 +11,9 @@ from odradek.log.directory.space import AUTOMATIC, reserve_of
 from odradek.log.files.handles import unlink_if_exists
 from odradek.log.journal.layout import BLOCK, HEADS_BYTES, JOURNAL_FILE, Head
 from odradek.log.journal.writer import Journal, ReportFailure, create_journal
+from odradek.platform.chance import Chance
 from odradek.platform.disk import watched
 from odradek.platform.files import fs
-from odradek.timer.chance import Chance
 
 logger = logging.getLogger("log.journal.opening")
 

@@ -24,7 +24,7 @@ from odradek.log.journal.layout import BLOCK, HEADS_BYTES, JOURNAL_FILE, Head, p
 from odradek.log.journal.tail import TailMemory
 from odradek.platform.disk import full_sync, watched
 from odradek.platform.files import fs
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
 
 _ZEROS: Final = 1 << 20
 """So many are written at once. A round's sync may have to wait for them."""

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from odradek.log.errors import LogError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
 
 
 class LogTable:

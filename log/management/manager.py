@@ -49,10 +49,10 @@ from odradek.log.recovery.loader import LoadOptions, open_log
 from odradek.log.recovery.log_dir_loading import LoadProgress, close_logs, closing_threads, load_log_dir, replay_journal
 from odradek.log.recovery.strays import FindAssignment, StrayReview, apply_rename
 from odradek.log.topic_partition import TopicPartition
+from odradek.platform.chance import Chance
 from odradek.platform.disk import watched
 from odradek.platform.files import long_path
-from odradek.timer.chance import Chance
-from odradek.timer.metrics import NULL_METRICS, Metrics
+from odradek.reporting.metrics import NULL_METRICS, Metrics
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock

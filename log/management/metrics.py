@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from odradek.timer.metrics import Family, Metrics
+from odradek.reporting.metrics import Family, Metrics
 
 if TYPE_CHECKING:
     from odradek.log.partition.partition_log import PartitionLog

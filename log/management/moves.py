@@ -22,9 +22,9 @@ from odradek.log.management.maintenance import LogMaintenance
 from odradek.log.management.metrics import LogMetrics
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
+from odradek.platform.chance import Chance
 from odradek.platform.disk import watched
 from odradek.platform.files import long_path, waiting_at_most
-from odradek.timer.chance import Chance
 
 logger = logging.getLogger("log.management.moves")
 

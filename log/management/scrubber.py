@@ -30,7 +30,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import watched, watched_read
 from odradek.platform.files import fs
 from odradek.platform.page_cache import is_cached
-from odradek.timer.metrics import Metrics
+from odradek.reporting.metrics import Metrics
 from odradek.timer.worker import Worker, Workers
 
 logger = logging.getLogger("log.management.scrubber")

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
 from odradek.log.files.checkpoint import CheckpointFile, parse_integer
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
 
 logger = logging.getLogger("log.partition.leader_epoch")
 

@@ -32,7 +32,7 @@ from odradek.log.producers.state import ProducerStateManager
 from odradek.log.segments.salvage import committed_in
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import watched
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
 
 if TYPE_CHECKING:
     from odradek.log.segments.segment import LogSegment

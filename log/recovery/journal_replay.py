@@ -36,7 +36,7 @@ from odradek.log.recovery.last_run import read_losses, write_losses
 from odradek.log.segments.file_records import HEADER_TO_MAGIC, parse_batch
 from odradek.platform.disk import full_sync, watched
 from odradek.platform.files import fs
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 logger = logging.getLogger("log.recovery.journal_replay")
 

@@ -65,7 +65,7 @@ from odradek.log.segments.split import split_overflowed_segment
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import watched
 from odradek.platform.files import fs
-from odradek.timer.sharing import shared
+from odradek.platform.interning import interned
 
 logger = logging.getLogger("log.recovery.loader")
 
@@ -101,7 +101,7 @@ def open_log(
 
     Raises `OSError`, `StorageError` (a corrupt checkpoint), `LogError`.
     """
-    directory, parent = shared(directory), shared(os.path.dirname(directory))
+    directory, parent = interned(directory), interned(os.path.dirname(directory))
     is_new = not watched(os.path.isdir, directory)
     if is_new:
         watched(os.makedirs, directory)
@@ -124,7 +124,7 @@ def open_log(
     except UnreadableError as error:  # where no check can lead past it, as in a swap file
         raise StorageError(str(error), parent) from error
     local = LocalLog(directory, tp, config, loader.segments, recovery_point, end, env)
-    stored_id = shared(_stored_topic_id(directory, parent))
+    stored_id = interned(_stored_topic_id(directory, parent))
     log = PartitionLog(local, log_start, epochs, checkpoint, loader.producers, stored_id)
     # One that a process left behind, which was killed before it flushed anything, may never have been synced. The
     # checkpoints of a clean stop have synced the names of all.

@@ -34,8 +34,8 @@ from odradek.log.records.batch import RecordBatch
 from odradek.log.segments.file_records import FileRecords, parse_batch
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform import IS_WINDOWS
+from odradek.platform.chance import Chance
 from odradek.platform.files import HeldError, fs, waiting_at_most
-from odradek.timer.chance import Chance
 
 logger = logging.getLogger("log.recovery.strays")
 

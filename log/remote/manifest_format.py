@@ -16,7 +16,7 @@ from odradek.log.records.checksum import crc32c
 from odradek.log.remote.manifest import Manifest, Page, Segment
 from odradek.log.remote.store.interface import Damaged, NotFound, Store
 from odradek.log.remote.store.layout import DISPLACED, LIST_FILE, PAGE, Place, new_name, writer_epoch
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
 
 FORMAT = 1
 PAGE_SEGMENTS = 256

@@ -21,7 +21,7 @@ from odradek.log.remote.segment_index import SegmentIndex, decode_index
 from odradek.log.remote.store.interface import Damaged, NotFound, Store
 from odradek.log.remote.store.layout import INDEX_FILE, SNAPSHOT_FILE, Place, base_offset_of, writer_epoch
 from odradek.log.remote.upload import segment_of
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
 
 
 class Described(NamedTuple):

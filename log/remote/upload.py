@@ -20,7 +20,7 @@ from odradek.log.remote.segment_index import Chunk, SegmentIndex, encode_index
 from odradek.log.remote.store.interface import Store
 from odradek.log.remote.store.layout import INDEX_FILE, SNAPSHOT_FILE, Place, new_name, part_file
 from odradek.log.segments.txn_index import AbortedTxn
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
 
 PART_BYTES = 8 << 20
 CHUNK_BYTES = 1 << 20

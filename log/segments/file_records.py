@@ -25,7 +25,7 @@ from odradek.log.segments.header_checks import check_batches
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import full_sync, watched, watched_read
 from odradek.platform.files import fs
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
 
 LOG_OVERHEAD = 12
 HEADER_TO_MAGIC = 17

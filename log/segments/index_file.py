@@ -23,7 +23,7 @@ from odradek.log.files.open_file_bound import OpenFileBound, open_within, with_d
 from odradek.log.files.read_errors import read_at
 from odradek.platform.disk import full_sync, watched, watched_close
 from odradek.platform.files import fs
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
 
 WARM_BYTES = 8192
 _READ_AHEAD_BYTES = 1 << 20

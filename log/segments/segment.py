@@ -36,7 +36,7 @@ from odradek.log.segments.offset_index import OffsetIndex
 from odradek.log.segments.time_index import TimeIndex, TimestampOffset
 from odradek.log.segments.txn_index import AbortedTxn, TransactionIndex
 from odradek.platform.disk import watched
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
 
 MAX_RELATIVE_OFFSET = 0x7FFFFFFF
 _RECENT_POSITIONS = 64

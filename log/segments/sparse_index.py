@@ -11,7 +11,7 @@ from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.log.segments.index_file import WARM_BYTES, GrowingIndexFile, IndexFile
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import watched_read
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
 
 OFFSET_ENTRY: Final = Struct(">ii")
 """The offset relative to the segment's, and the position."""

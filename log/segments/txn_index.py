@@ -23,7 +23,7 @@ from odradek.log.files.open_file_bound import OpenFileBound, open_within
 from odradek.log.files.read_errors import read_at
 from odradek.platform.disk import full_sync, watched
 from odradek.platform.files import fs
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
 
 ENTRY = struct.Struct(">hqqqq")
 ENTRY_SIZE = ENTRY.size

@@ -46,7 +46,7 @@ from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import control_type_of, iter_records, reader_of
 from odradek.log.segments.batch_scan import Intact
 from odradek.log.tools.unreplayed import find_unreplayed
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 
 class Severity(StrEnum):

@@ -11,12 +11,12 @@ from collections.abc import Collection
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from odradek.network.background_calls import run_in_background
 from odradek.network.client.any_broker import AnyBroker
 from odradek.network.client.cluster_metadata import BrokerAddress, ClusterMetadata
 from odradek.network.client.connection_pool import ConnectionPool, UnsupportedVersion
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.metadata import MetadataRequest
-from odradek.timer.aside import run_aside
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock
@@ -50,7 +50,7 @@ class Lookout:
         ended_ms, members = self._last
         age_ms = self._clock.monotonic_ms() - ended_ms
         if age_ms >= _INTERVAL_MS and self._asking.acquire(blocking=False):
-            run_aside("lookout", partial(self._ask, silent))
+            run_in_background("lookout", partial(self._ask, silent))
         return age_ms < _VALID_MS and members is not None and silent.id not in members
 
     def _ask(self, silent: BrokerAddress) -> None:

@@ -11,9 +11,9 @@ import socket
 import threading
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek.network.background_calls import run_in_background
 from odradek.network.client.connection import Connection, RequestTimedOut
 from odradek.network.socket_wrappers import ConnectionFailed
-from odradek.timer.aside import run_aside
 
 if TYPE_CHECKING:
     from odradek.network.client.connection import Dial
@@ -76,7 +76,7 @@ class PeerConnection(Connection):
                 if abandoned.count((self.host, self.port)) >= MAX_ABANDONED:
                     self._closed = True
                     raise ConnectionFailed(f"cannot connect to {where}: earlier name lookups or logins still hang")
-                run_aside(f"connect-{where}", self._open)
+                run_in_background(f"connect-{where}", self._open)
                 self._openings.add(self)
                 self._is_started = True
             while not self._is_open:

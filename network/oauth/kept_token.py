@@ -12,8 +12,8 @@ import zlib
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from odradek.network.background_calls import renew_in_background
 from odradek.network.oauth.access_token import AccessToken, NoTokenNow, TokenError
-from odradek.timer.aside import renew_aside
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock
@@ -93,7 +93,7 @@ class KeptToken:
         """A token that holds. Raises `TokenError` and `NoTokenNow`."""
         failures, now_ms = self._failures, self._clock.wall_ms()
         if now_ms >= self._refresh_ms and self._valid() is not None:
-            renew_aside("token-refresh", self._lock, self._refresh)
+            renew_in_background("token-refresh", self._lock, self._refresh)
         if (token := self._valid()) is not None:
             return token
         with self._lock:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import Final
 
-from odradek.timer.chance import Chance, random_uuid
+from odradek.platform.chance import Chance, random_uuid
 
 ZERO_UUID: Final = bytes(16)
 """No id."""

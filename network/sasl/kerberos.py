@@ -15,11 +15,11 @@ from collections.abc import Callable, Iterator, Mapping, MutableMapping
 from contextlib import contextmanager
 from typing import Any
 
+from odradek.network.background_calls import renew_in_background
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.java_options import java_property
 from odradek.network.sasl.mechanism import SaslError
 from odradek.platform import IS_WINDOWS, left_out, needs_extra
-from odradek.timer.aside import renew_aside
 
 MODULE = "com.sun.security.auth.module.Krb5LoginModule"
 SERVICE_NAME = "sasl.kerberos.service.name"
@@ -130,7 +130,7 @@ class KerberosLogin:
         if self._keytab is None:
             return self._acquire({"ccache": f"FILE:{_file(self._cache)}"} if self._cache else {})
         if (held := self._tickets) is not None and 0 < _seconds_left(self._gssapi, held[0]) <= held[1]:
-            renew_aside("ticket-refresh", self._lock, self._fresh)
+            renew_in_background("ticket-refresh", self._lock, self._fresh)
         if (held := self._tickets) is not None and _seconds_left(self._gssapi, held[0]) > 0:
             return held[0]
         with self._lock:

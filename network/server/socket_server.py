@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from odradek.network.sasl.mechanism import Credential
     from odradek.network.server.requests.request import Request
     from odradek.platform.disk import Block
+    from odradek.reporting.metrics import Metrics
     from odradek.timer.clock import Clock
-    from odradek.timer.metrics import Metrics
 
 logger = logging.getLogger("network.server.socket_server")
 

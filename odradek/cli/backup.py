@@ -28,10 +28,10 @@ from odradek.copying.topics import internal_topics
 from odradek.log.remote.store.interface import NotFound, Store, StoreError
 from odradek.log.remote.store.opening import SETTING
 from odradek.network.client.registry_keys import URL
+from odradek.platform.chance import SystemChance
+from odradek.reporting.plurals import counted
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry.admin import RegistryAdmin
-from odradek.timer.chance import SystemChance
-from odradek.timer.plurals import counted
 
 _TRANSFERS = 8
 _OWNER_ONLY = 0o077

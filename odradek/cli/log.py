@@ -26,7 +26,6 @@ from odradek.client.admin.damage import damaged, unchecked
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
-from odradek.dev.polling import wait_until
 from odradek.log.errors import LogError
 from odradek.log.files.names import LOG_SUFFIX
 from odradek.log.tools.dump import DumpOptions, dump_file, format_item
@@ -45,7 +44,8 @@ from odradek.network.protocol.messages.describe_log_dirs import (
 from odradek.network.protocol.replica_tags import GivenUp, GiveUp, carried, tags_of
 from odradek.platform import IS_WINDOWS
 from odradek.platform.files import long_path, plain_path
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
+from odradek.timer.polling import wait_until
 
 DECODERS = {"offsets": offsets_decoder, "transactions": transaction_log_decoder, "share": share_state_decoder}
 _GIVE_UP_MS = 600_000

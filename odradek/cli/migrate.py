@@ -33,10 +33,10 @@ from odradek.copying.migration.topics import TopicChoice
 from odradek.copying.topics import internal_topics
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.registry_keys import with_client_file
+from odradek.reporting.plurals import counted
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.timer.clock import Clock, pause
-from odradek.timer.plurals import counted
 
 _ROUND_MS, _POSITIONS_MS, _DEFINITIONS_MS = 250, 3_000, 30_000
 """The pauses between two rounds of records, two updates of the groups' positions, and two of all the rest."""

@@ -10,10 +10,10 @@ import click
 from odradek.cli.connection.profiles import find
 from odradek.cli.schemas.dev_registry import dev_registry
 from odradek.client.errors import CommandError
+from odradek.reporting.plurals import counted
 from odradek.spark_jobs.driver import RUNNING_CLUSTER
 from odradek.spark_jobs.jobs import DEV_REGISTRY
 from odradek.spark_jobs.jobs.command import LAUNCHER, JobGroup
-from odradek.timer.plurals import counted
 
 
 @click.group("spark", cls=JobGroup)

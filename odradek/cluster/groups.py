@@ -21,8 +21,8 @@ from odradek.cluster.waiting import blocks_a_loop, is_abandoned
 from odradek.errors import ClusterError, ClusterTimeoutError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import pause
-from odradek.timer.plurals import counted
 
 _LOOK_MS = (2, 20)
 """The bounds of the pause between two looks, which grows with the wait."""

@@ -29,8 +29,8 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.client.security import client_security
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import UnfrozenClock, pause
-from odradek.timer.plurals import counted
 
 T = TypeVar("T")
 

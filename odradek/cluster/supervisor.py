@@ -20,11 +20,11 @@ from typing import Any
 
 from odradek.cluster.advice import for_python
 from odradek.cluster.spare_connections import SpareConnections
-from odradek.dev.children.program import ODRADEK
 from odradek.dev.children.template.fork import Fork
 from odradek.dev.children.template.owner import TEMPLATE
 from odradek.dev.unmocked import from_json, random_hex, to_json
 from odradek.errors import ClusterError, unsupported_platform
+from odradek.platform.children.program import ODRADEK
 
 _HOST = "127.0.0.1"
 _TOKEN = "ODRADEK_CONTROL_TOKEN"

@@ -12,7 +12,7 @@ from odradek.cluster_file.rollout import Rollout, prepare, unknown_config
 from odradek.cluster_file.sections.configs import NO_GROUP_CONFIGS
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 
 def add_missing(client: ClusterClient, declaration: Declaration, *, warn: Callable[[str], None]) -> list[Drift]:

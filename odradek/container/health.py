@@ -8,13 +8,13 @@ import os
 from pathlib import Path
 
 from odradek.container.layout import Layout
-from odradek.dev.private_files import write_private
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import Connection
 from odradek.network.client.security import client_security
 from odradek.network.inputs.text_files import PROPERTIES, read_text
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
+from odradek.platform.private_files import write_private
 from odradek.timer.clock import Clock, SystemClock
 
 MAX_AGE_MS = 15_000

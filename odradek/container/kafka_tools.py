@@ -32,13 +32,13 @@ from odradek.cli.terminal.output import note
 from odradek.client.admin.topics import partition_count
 from odradek.client.errors import CommandError
 from odradek.container.kafka_tool_flags import TOOLS, Line, usage
-from odradek.dev.polling import wait_until
 from odradek.log.records.batch import LOG_APPEND_TIME
 from odradek.log.records.record import Header
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.version import VERSION
+from odradek.timer.polling import wait_until
 
 _PATIENCE_MS = 60_000
 """How long Kafka's tools wait for a broker. Init services rely on it."""

@@ -7,7 +7,7 @@ import sys
 from odradek.broker.server.broker_server import BrokerServer
 from odradek.container.plan import Plan
 from odradek.container.service import Service
-from odradek.dev.children.parent import end_with_parent
+from odradek.platform.children.parent import end_with_parent
 from odradek.processes.child import run_child
 from odradek.processes.messages import Order
 

@@ -35,11 +35,11 @@ from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.configs import ConfigEdit
 from odradek.controller.zk.znodes.machines import machine_by_broker, read_machines
 from odradek.controller.zk.znodes.payloads import encode_cluster_id
-from odradek.dev.private_files import write_private
-from odradek.dev.zookeeper.embedded import SocketZooKeeper
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.sasl.scram_credential import MECHANISMS
+from odradek.platform.private_files import write_private
 from odradek.processes.count import parse_count, supervised_config
+from odradek.processes.socket_zookeeper import SocketZooKeeper
 from odradek.timer.worker import Worker
 
 LOCAL_BROKER_FILE = "local-broker.json"

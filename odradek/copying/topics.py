@@ -23,7 +23,7 @@ from odradek.copying.settings import (
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 _TIMEOUT_MS = 60_000
 _UNFLAGGED = ("__remote_log_metadata", *REGISTRY_TOPICS)

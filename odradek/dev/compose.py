@@ -15,7 +15,6 @@ import click
 
 from odradek.client.errors import CommandError
 from odradek.dev.cluster.users import make_missing
-from odradek.dev.private_files import write_private
 from odradek.dev.security.client_access import ClientFiles
 from odradek.dev.security.settings import BROKER, DevSecurity, prepare
 from odradek.dev.security.zookeeper_login import write_jaas
@@ -24,6 +23,7 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.network.sasl.nonces import new_nonce
 from odradek.platform import deny_others
+from odradek.platform.private_files import write_private
 from odradek.timer.clock import SystemClock
 
 _PROTOCOL = "SASL_SSL"

@@ -10,8 +10,8 @@ from typing import Any
 import click
 
 from odradek.client.errors import CommandError, MissingPrerequisiteError
-from odradek.dev.children.child import free_ports
 from odradek.dev.cluster.brokers import REPLICATION_FACTOR, DevCluster
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from odradek.platform import needs_extra
 from odradek.timer.clock import SystemClock

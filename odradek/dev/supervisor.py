@@ -10,19 +10,19 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from odradek.client.errors import CommandError
-from odradek.dev.children.child import free_ports
-from odradek.dev.children.restarts import Restarts
 from odradek.dev.cluster.brokers import HOST, READY_TIMEOUT_MS, DevBroker, DevCluster
 from odradek.dev.cluster.data_directory import prepare_directory
 from odradek.dev.cluster.registry import DevRegistry, RegistryPlan, RegistrySockets
 from odradek.dev.cluster.tiering import STORE_FOLDER, has_feature_everywhere, with_tiering
 from odradek.dev.cluster.topics import InitialTopic, ensure_topic
 from odradek.dev.faults.rules import RuleFile
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.dev.security.zookeeper_login import ZooKeeperLogin
 from odradek.dev.zookeeper.apache import DevZooKeeper, EmbeddedZooKeeper, ZooKeeperServer
+from odradek.platform.children.restarts import Restarts
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import Clock
-from odradek.timer.plurals import counted
+from odradek.timer.polling import wait_until
 
 if TYPE_CHECKING:
     from odradek.cluster_file.model import Declaration

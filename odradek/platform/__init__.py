@@ -1,4 +1,4 @@
-"""The operating system: the disk and its cache, helper processes, and what differs between POSIX and Windows.
+"""The operating system: the disk and its cache, child processes, randomness, and what differs on Windows.
 
 `files`, `sockets`, `processes` and `streams` are the standard library's own behavior on POSIX, and take their
 counterparts from `windows` there. This module imports nothing, so anyone may ask it.

@@ -19,10 +19,10 @@ from odradek.broker.monitoring.http.health import Check, Health
 from odradek.broker.server.broker_server import BrokerServer, BrokerState
 from odradek.broker.server.process import run_server
 from odradek.controller.zk.kazoo.session import KazooSession
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.machine_tags import Machine, ServedListener
 from odradek.processes.messages import Order, Phase, Reply, Report
 from odradek.processes.settings import port_offset
+from odradek.timer.polling import wait_until
 from odradek.timer.worker import Worker
 
 _SETTLED_MS = 500

@@ -21,13 +21,13 @@ from odradek.broker.server.stop_signals import catch_stop_signals
 from odradek.broker.server.succession import END_MS, Life, end_session
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo.session import KazooSession
-from odradek.dev.children.child import ODRADEK
-from odradek.dev.zookeeper.embedded import SocketZooKeeper
+from odradek.platform.children.program import ODRADEK
 from odradek.platform.processes import STOP_SIGNALS
 from odradek.processes import settings
 from odradek.processes.messages import Order
 from odradek.processes.probes import Probes
 from odradek.processes.roster import enrol
+from odradek.processes.socket_zookeeper import SocketZooKeeper
 from odradek.processes.supervisor import Supervisor
 from odradek.timer.clock import SystemClock
 from odradek.timer.executor import ThreadExecutor

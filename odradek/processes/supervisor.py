@@ -17,8 +17,8 @@ from pathlib import Path
 
 from odradek.broker.monitoring.http.inherited import LISTENER_FD
 from odradek.broker.server.succession import Life
-from odradek.dev.children.child import ManagedProcess
-from odradek.dev.children.restarts import Restarts
+from odradek.platform.children.child import ManagedProcess
+from odradek.platform.children.restarts import Restarts
 from odradek.processes.messages import Order, Phase, Reply, Report
 from odradek.processes.probes import Probes
 from odradek.timer.clock import Clock

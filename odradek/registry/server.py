@@ -17,6 +17,7 @@ from typing import Any
 from aiohttp import web
 
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.platform.chance import SystemChance
 from odradek.registry.access import Connect, Logins
 from odradek.registry.comparisons import Comparisons
 from odradek.registry.formats.pool import Pool
@@ -28,7 +29,6 @@ from odradek.registry.rest.web import Front, without_requests
 from odradek.registry.rest.writes import Writes
 from odradek.registry.store import Store
 from odradek.registry.topic import SchemasTopic
-from odradek.timer.chance import SystemChance
 
 logger = logging.getLogger("registry.server")
 

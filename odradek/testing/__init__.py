@@ -396,7 +396,7 @@ class RedpandaContainer(KafkaContainer):
     def _make_cluster(self, settings: dict[str, str], port: int) -> _ContainerCluster:
         cluster = super()._make_cluster(settings, port)
         if host := self.ports.get(str(self.schema_registry_port)):
-            from odradek.dev.children.child import is_listening
+            from odradek.dev.ports import is_listening
 
             if is_listening("127.0.0.1", host):
                 raise ClusterError(f"port {host} for the schema registry is in use")

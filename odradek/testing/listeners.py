@@ -66,7 +66,7 @@ def plan_listeners(env: Mapping[str, str], port: int, bound: Mapping[int, int], 
 def _separate(
     env: Mapping[str, str], listeners: list[Listener], ignored: list[str], port: int, bound: Mapping[int, int]
 ) -> ListenerPlan:
-    from odradek.dev.children.child import free_ports
+    from odradek.dev.ports import free_ports
 
     internal_name = env.get("KAFKA_INTER_BROKER_LISTENER_NAME") or env.get("KAFKA_SECURITY_INTER_BROKER_PROTOCOL")
     internal = next((each for each in listeners if each.name == (internal_name or _INTERNAL).upper()), None)

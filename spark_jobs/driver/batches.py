@@ -13,6 +13,7 @@ import click
 
 from odradek.network.protocol.errors import ApiError
 from odradek.network.socket_wrappers import ConnectionFailed
+from odradek.reporting.plurals import counted
 from odradek.spark_jobs.connector.cluster import ClusterMetadata, DataLossError, SubscriptionError
 from odradek.spark_jobs.connector.patches.jvm_log import mute
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
@@ -20,7 +21,6 @@ from odradek.spark_jobs.driver.session import Files, is_connect, say
 from odradek.spark_jobs.options.checks import OptionError
 from odradek.spark_jobs.options.read import LATEST, Partition, ReadOptions
 from odradek.timer.clock import SystemClock, pause
-from odradek.timer.plurals import counted
 
 Write = Callable[[Any, int], Mapping[str, int]]
 """Writes a micro-batch unless it was written before, and returns counts. Spark Connect pickles it."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 import uuid
 
+from odradek.platform.chance import SystemChance, random_uuid
 from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.driver.session import Files
 from odradek.spark_jobs.options.read import Partition
-from odradek.timer.chance import SystemChance, random_uuid
 
 
 class Checkpoint:

@@ -20,6 +20,7 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.network.protocol.errors import ApiError
 from odradek.network.socket_wrappers import ConnectionFailed
+from odradek.reporting import plurals
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.connector.copies import on_copies
 from odradek.spark_jobs.connector.offsets.position import Position
@@ -44,7 +45,6 @@ from odradek.spark_jobs.jobs.mirroring.translation import Stretch
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.options.connection import BOOTSTRAP, lookup_options, open_cluster
 from odradek.spark_jobs.options.read import EARLIEST, Partition, ReadOptions
-from odradek.timer import plurals
 
 # How often a mirror that goes on for ever looks after groups and configs while nothing is to copy.
 SYNC_SECONDS = 10

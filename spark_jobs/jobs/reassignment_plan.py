@@ -20,11 +20,11 @@ from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.network.inputs.text_files import read_text
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
+from odradek.reporting.plurals import counted
 from odradek.spark_jobs.driver.session import Launch, cluster_options, say, spark_options
 from odradek.spark_jobs.jobs.reports.output_file import OutputFile
 from odradek.spark_jobs.jobs.reports.page import bars, heading, page, paragraph, table
 from odradek.spark_jobs.options.connection import open_cluster
-from odradek.timer.plurals import counted
 
 Sizes = dict[tuple[str, int], int]
 

@@ -17,13 +17,13 @@ import click
 
 from odradek.log.tools.verify import Finding, Severity, Verifier
 from odradek.network.inputs.repeated_options import CheckedCommand
+from odradek.reporting.plurals import counted
 from odradek.spark_jobs.connector.reading.segment_files import SegmentsError, local_directory, partition_directories
 from odradek.spark_jobs.driver.session import Launch, say, spark_options
 from odradek.spark_jobs.jobs.reports.output_file import OutputFile
 from odradek.spark_jobs.jobs.reports.page import heading, page, paragraph, table
 from odradek.spark_jobs.jobs.reports.replicas import compare_replicas
 from odradek.spark_jobs.jobs.sizing import local_bytes, open_fitted
-from odradek.timer.plurals import counted
 
 MAX_FINDINGS_PER_PARTITION = 200
 _POSITION = re.compile(r"(?:^|: |\()position (\d+)\b")

@@ -9,9 +9,9 @@ import click
 from odradek.client.admin.topics import BROKER_DEFAULT, create_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
+from odradek.reporting.plurals import counted
 from odradek.spark_jobs.driver.session import say
 from odradek.spark_jobs.options.connection import open_cluster
-from odradek.timer.plurals import counted
 
 _TIMEOUT_MS = 60_000
 

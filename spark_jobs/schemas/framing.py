@@ -8,10 +8,10 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
+from odradek.reporting.plurals import counted
 from odradek.schemas.framing import HEAD
 from odradek.schemas.identity import HEAD_SIZES, split
 from odradek.spark_jobs.schemas.columnar.arrays import valid_of
-from odradek.timer.plurals import counted
 
 
 class Frames(NamedTuple):

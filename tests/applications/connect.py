@@ -2,7 +2,7 @@
 
 import requests
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.applications.packages import java
 from tests.support.cluster import HOST
 from tests.support.coordinators import TRANSACTION

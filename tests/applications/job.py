@@ -2,7 +2,7 @@
 
 import contextlib
 
-from odradek.dev.children.child import ManagedProcess
+from odradek.platform.children.child import ManagedProcess
 from tests.applications.records import PARTITIONS, Orders, Results, create_topics
 from tests.support import commands
 from tests.support.coordinators import GROUP, coordinator_of

@@ -7,7 +7,8 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from odradek.dev.children.child import ManagedProcess, free_ports
+from odradek.dev.ports import free_ports
+from odradek.platform.children.child import ManagedProcess
 from tests.support.cluster import HOST
 from tests.support.prerequisites import require, unavailable
 

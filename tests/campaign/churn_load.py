@@ -9,7 +9,6 @@ import threading
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
-from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
@@ -19,6 +18,7 @@ from odradek.network.protocol.messages.offset_delete import (
     OffsetDeleteRequestPartition,
     OffsetDeleteRequestTopic,
 )
+from odradek.timer.polling import wait_until
 from tests.campaign.checker import Found, History, Place, Position, check
 from tests.campaign.version_2 import BANK, Version2Bank, Version2Producer, call, stable_offset
 from tests.campaign.workloads import ONCE, PARTITIONS, committed_legs

@@ -6,7 +6,7 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
-from odradek.dev.polling import wait_until
+from odradek.timer.polling import wait_until
 from tests.campaign.checker import Outcome
 from tests.clients.group_harness import TIMEOUT_S, MemberProcess
 from tests.reference import kafka

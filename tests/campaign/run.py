@@ -7,7 +7,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.campaign import clocks, isolation, java_client
 from tests.campaign.checker import check
 from tests.campaign.churn_load import CHURN_SETTINGS, ChurnLoad
@@ -19,7 +19,7 @@ from tests.campaign.share_checker import check_shares, count_shares
 from tests.campaign.share_load import SHARE_SETTINGS, ShareLoad
 from tests.campaign.workloads import BANKS, ONCE, PARTITIONS, QUEUES, Workloads
 from tests.campaign.zookeeper import ZooKeeper
-from tests.support.cluster import SYNCS, HOST, Cluster, Kind
+from tests.support.cluster import HOST, SYNCS, Cluster, Kind
 from tests.support.disks import FailingDisk
 
 SETTINGS = {

@@ -6,12 +6,12 @@ import random
 
 from odradek.broker.coordinators.share.keys import state_partition
 from odradek.broker.coordinators.share.persister import ShareKey
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.describe_share_group_offsets import (
     DescribeShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsRequestGroup,
 )
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.timer.polling import wait_until
 from tests.campaign.share_checker import RecordId, ShareHistory
 from tests.campaign.share_members import LOCK_MS, ConfluentMember, Member, RawMember
 from tests.support import wire

@@ -5,8 +5,9 @@ import sys
 
 import pytest
 
-from odradek.dev.children import child
-from odradek.dev.polling import wait_until
+from odradek.dev import ports
+from odradek.platform.children.child import ManagedProcess
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, python_environment
 
 OPTIONS = "--profile production --minutes 0 --topics 500 --groups 50 --rate 50 --limit-seconds 240"
@@ -16,12 +17,12 @@ OPTIONS = "--profile production --minutes 0 --topics 500 --groups 50 --rate 50 -
 def test_a_large_secured_cluster_stays_available_and_loses_nothing(tmp_path):
     # It keeps to this worker's ports, or another worker could take the port of a killed server.
     program = (
-        f"import runpy; from odradek.dev.children import child as processes; processes.PORTS = {child.PORTS}; "
+        f"import runpy; from odradek.dev import ports; ports.PORTS = {ports.PORTS}; "
         "runpy.run_module('tests.campaign', run_name='__main__')"
     )
     command = [sys.executable, "-c", program, *OPTIONS.split()]
     environment = python_environment()
-    campaign = child.ManagedProcess("campaign", command, tmp_path / "campaign.log", environment=environment)
+    campaign = ManagedProcess("campaign", command, tmp_path / "campaign.log", environment=environment)
     try:
         wait_until(lambda: not campaign.is_running, CLOCK, 1_200_000, 500)
     finally:

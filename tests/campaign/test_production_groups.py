@@ -6,7 +6,7 @@ from unittest import mock
 import pytest
 from confluent_kafka import Producer
 
-from odradek.dev.polling import wait_until
+from odradek.timer.polling import wait_until
 from tests.campaign.checker import History
 from tests.campaign.production import groups
 from tests.campaign.production.plan import Topic, record_id

@@ -6,7 +6,6 @@ import random
 import threading
 from typing import Any
 
-from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.api import API
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -22,6 +21,7 @@ from odradek.network.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitRequestTopic,
 )
+from odradek.timer.polling import wait_until
 from tests.campaign.checker import Outcome
 from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster

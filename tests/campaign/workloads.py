@@ -11,8 +11,8 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
+from odradek.timer.polling import wait_until
 from tests.campaign import java_client
 from tests.campaign.asyncio_load import AsyncioLoad
 from tests.campaign.checker import Acknowledged, Found, History, Place, Position

@@ -10,7 +10,7 @@ from functools import partial
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader, encode_request

@@ -16,7 +16,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.socket_wrappers import ConnectionFailed
-from tests.client.topics import batch
+from tests.own_client.topics import batch
 from tests.reference import kafka
 from tests.support import wire
 from tests.support.cluster import CLOCK

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode

@@ -21,11 +21,11 @@ from odradek.cli.replicas.directories import Place, Replica, places
 from odradek.cli.replicas.reassignment_files import to_json
 from odradek.cli.replicas.sizes import sizes_on
 from odradek.client.errors import CommandError
-from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata
 from odradek.spark_jobs.jobs import reassignment_plan
+from odradek.timer.polling import wait_until
 from tests.reference import kafka
 from tests.support.cluster import CLOCK, Broker, Cluster, running_cluster
 from tests.support.zookeeper import zookeeper_client

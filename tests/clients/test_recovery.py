@@ -11,7 +11,7 @@ from functools import cache, partial
 
 import pytest
 
-from odradek.dev.polling import wait_until
+from odradek.timer.polling import wait_until
 from tests.clients import impatient_producers
 from tests.support.cluster import CLOCK, running_cluster
 from tests.support.polling import eventually

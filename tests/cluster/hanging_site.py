@@ -8,7 +8,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.support import wire
 from tests.support.cluster import HOST, Cluster
 from tests.support.disks import FailingDisk

@@ -13,7 +13,7 @@ from benchmarks.method import raw_topic
 from benchmarks.method.closed_loop import write
 from benchmarks.method.raw_clients import CLASSIC, MODERN, Versions
 from benchmarks.method.targets import OdradekTarget
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.support.cluster import CLOCK
 from tests.support.zookeeper_servers import zookeeper_server
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from odradek.dev.polling import wait_until
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, Broker, Cluster
 from tests.support.replication import (
     IdempotentLoad,

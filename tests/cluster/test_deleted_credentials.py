@@ -9,7 +9,7 @@ from functools import partial
 import pytest
 
 from odradek.client.admin.users import new_password
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.protocol.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
     ScramCredentialDeletion,

@@ -14,10 +14,10 @@ from urllib.request import urlopen
 
 import pytest
 
-from odradek.dev.children.child import free_ports, is_listening
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports, is_listening
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, HOST, ROOT, python_environment
 from tests.support.dev_command import TIMEOUT_MS, Command, processes_below
 

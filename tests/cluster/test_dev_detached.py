@@ -17,9 +17,9 @@ from urllib.request import urlopen
 import pytest
 
 from odradek import Cluster
-from odradek.dev.children.child import free_ports
 from odradek.dev.cluster.console_sockets import bind_consoles
 from odradek.dev.discovery.running import notes_directory, running_clusters
+from odradek.dev.ports import free_ports
 from tests.support.cluster import HOST, ROOT
 from tests.support.commands import Done, run
 from tests.support.dev_command import Command, processes_below

@@ -16,8 +16,8 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from odradek.dev.polling import wait_until
 from odradek.log.files.properties_text import parse_properties
+from odradek.timer.polling import wait_until
 from tests.reference import kafka
 from tests.support.cluster import CLOCK, ROOT
 from tests.support.deliveries import delivery_error

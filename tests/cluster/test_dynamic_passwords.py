@@ -9,14 +9,14 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.serialization import BestAvailableEncryption, pkcs12
 
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
+from odradek.timer.polling import wait_until
 from tests.support.certificates import Authority, Identity, of_listener, server_settings
 from tests.support.cluster import CLOCK, HOST, Cluster, Kind
 from tests.support.zookeeper import zookeeper_client

@@ -12,8 +12,7 @@ import pytest
 
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.server.broker_server import BrokerServer
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.log.files.checkpoint import CLEANER_CHECKPOINT, OffsetCheckpoint
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
@@ -21,6 +20,7 @@ from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, HOST
 from tests.support.configs import change_configs

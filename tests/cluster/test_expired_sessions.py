@@ -10,7 +10,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.server.broker_server import BrokerServer
 from odradek.controller.zk.session import SessionExpiredError
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages import alter_client_quotas as quotas
 from odradek.network.protocol.messages import alter_user_scram_credentials as scram

@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, KafkaError, TopicPartition
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsPartition,
@@ -21,6 +20,7 @@ from odradek.network.protocol.messages.delete_records import (
 )
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.network.protocol.messages.produce import PartitionProduceResponse
+from odradek.timer.polling import wait_until
 from tests.reference import kafka
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster, running_cluster

@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.metadata import MetadataRequest

@@ -6,8 +6,8 @@ import json
 from functools import partial
 from pathlib import Path
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster, running_cluster
 from tests.support.configs import BROKER, GROUP, change_configs

@@ -8,7 +8,7 @@ from testcontainers.core import wait_strategies as waits
 from testcontainers.core.waiting_utils import wait_for_logs
 
 from odradek import ClusterError
-from odradek.dev.children.child import free_ports, is_listening
+from odradek.dev.ports import free_ports, is_listening
 from odradek.network.client.connection import Connection
 from odradek.network.client.security import client_security
 from odradek.network.protocol.errors import ProtocolError

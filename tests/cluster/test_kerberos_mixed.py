@@ -11,8 +11,8 @@ from click.testing import CliRunner
 from confluent_kafka import Producer
 
 from odradek.cli.main import odradek
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, Broker, Cluster
 from tests.support.kdc import REALM, Kdc, running_kdc
 from tests.support.sasl import KERBEROS_MODULE, LISTENER, quoted, sasl_port, sasl_settings

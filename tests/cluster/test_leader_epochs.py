@@ -16,10 +16,10 @@ from kazoo.client import KazooClient
 
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import decode_partition_state, encode_partition_state
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.log.files.checkpoint import OffsetCheckpoint
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer.polling import wait_until
 from tests.cluster.test_controller import eventually, leaders
 from tests.support.batches import iter_batches
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster

@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
@@ -16,6 +15,7 @@ from odradek.network.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDirTopic,
 )
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
+from odradek.timer.polling import wait_until
 from tests.reference import kafka
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster, Kind

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.timer.polling import wait_until
 from tests.reference import kafka
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster

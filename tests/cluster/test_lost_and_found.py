@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from odradek.dev.children.child import ODRADEK
+from odradek.platform.children.program import ODRADEK
 from tests.support.commands import run
 from tests.support.machines import Machine
 

@@ -16,7 +16,7 @@ from urllib.request import urlopen
 import pytest
 from confluent_kafka import Producer
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
 from tests.support import release_data, wire

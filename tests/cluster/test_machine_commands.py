@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.dev.children.parent import PARENT
+from odradek.platform.children.parent import PARENT
 from tests.cluster import test_processes
 from tests.cluster.test_moves_and_space import placed, write
 from tests.cluster.test_processes import Load, create, healthy, leaders, metadata, odradek

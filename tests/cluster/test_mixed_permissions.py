@@ -6,7 +6,6 @@ from collections.abc import Iterator
 
 import pytest
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_client_quotas import (
     AlterClientQuotasRequest,
@@ -17,6 +16,7 @@ from odradek.network.protocol.messages.alter_client_quotas import (
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster, running_cluster
 from tests.support.secured import SETTINGS, allow_the_broker, connect_from

@@ -12,9 +12,9 @@ from click.testing import CliRunner
 from confluent_kafka import Producer
 
 from odradek.cli.main import odradek
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.log.files.properties_text import format_properties
+from odradek.timer.polling import wait_until
 from tests.cluster.test_reauthentication import metric
 from tests.support.certificates import Authority
 from tests.support.cluster import CLOCK, Cluster

@@ -13,7 +13,7 @@ from http.client import HTTPConnection
 import pytest
 from kazoo.exceptions import KazooException
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.log.files.properties_text import parse_properties
 from tests.support.cluster import ROOT
 from tests.support.dev_command import Command

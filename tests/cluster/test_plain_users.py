@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterableConfig,

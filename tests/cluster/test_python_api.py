@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from odradek import Cluster, ClusterError
-from odradek.dev.polling import wait_until
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, ROOT
 from tests.support.dev_command import processes_below
 

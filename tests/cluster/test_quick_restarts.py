@@ -10,7 +10,7 @@ import pytest
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.server import departure
 from odradek.broker.server.broker_server import BrokerServer
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.log.directory.life_note import NOTE_FILE
 from tests.cluster.test_processes import Load, create, healthy
 from tests.support import wire

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.dev.polling import wait_until
+from odradek.timer.polling import wait_until
 from tests.cluster.test_pytest_plugin import run_pytest
 from tests.site.test_start import blocks
 from tests.support.cluster import CLOCK, ROOT, Cluster, python_environment

@@ -16,8 +16,8 @@ from confluent_kafka import Producer
 from odradek.cli.main import odradek
 from odradek.cli.replicas.reassignment_files import to_json
 from odradek.client.placement.replicas import ongoing
-from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, Cluster
 from tests.support.configs import BROKER
 from tests.support.configs import TOPIC as TOPIC_CONFIGS

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from confluent_kafka import Producer
 
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster
 from tests.support.sasl import LISTENER, sasl_settings
 

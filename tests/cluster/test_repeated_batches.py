@@ -6,9 +6,9 @@ from collections.abc import Callable
 
 import pytest
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
+from odradek.timer.polling import wait_until
 from tests.reference import kafka
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster

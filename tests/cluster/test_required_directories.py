@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.support.cluster import HOST
 from tests.support.dev_command import Command
 from tests.support.polling import eventually

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from odradek.controller.elections.eligibility import BRIEF_WAIT_MS
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from tests.cluster.test_lost_data import TOPIC, Orders, produce, set_aside, values_in
 from tests.support import wire

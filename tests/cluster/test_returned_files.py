@@ -7,7 +7,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsPartition,

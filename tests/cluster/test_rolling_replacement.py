@@ -18,8 +18,8 @@ import pytest
 from confluent_kafka import Consumer
 from kafka.errors import KafkaConnectionError
 
-from odradek.dev.polling import wait_until
 from odradek.network.sasl.scram_credential import MECHANISMS, credential_of, salted_password
+from odradek.timer.polling import wait_until
 from tests.reference import kafka
 from tests.support.cluster import CLOCK, Broker, Kind
 from tests.support.guarded import ADMIN, SECURE, Guarded, running_guarded

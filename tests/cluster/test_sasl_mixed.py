@@ -9,7 +9,6 @@ from collections.abc import Iterator
 import pytest
 from confluent_kafka import Consumer, Producer
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
     ScramCredentialDeletion,
@@ -24,6 +23,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
 )
 from odradek.network.sasl.scram_credential import MECHANISMS, SHA_256, salted_password
 from odradek.network.socket_wrappers import ConnectionFailed
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster
 from tests.support.sasl import LISTENER, logged_in, running_sasl_cluster, sasl_address

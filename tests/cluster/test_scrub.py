@@ -8,7 +8,7 @@ from urllib.request import urlopen
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.log.records.old_formats import iter_entries
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode

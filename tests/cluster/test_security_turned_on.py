@@ -11,8 +11,8 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
 
-from odradek.dev.children.child import free_ports, is_listening
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports, is_listening
+from odradek.timer.polling import wait_until
 from tests.support.certificates import Authority, of_listener, server_settings
 from tests.support.cluster import CLOCK, HOST, Cluster
 from tests.support.replication import QUIET, IdempotentLoad, wait_in_sync

@@ -10,7 +10,7 @@ import pytest
 
 from odradek.client.producer import Producer, ProducerSettings
 from odradek.controller.zk.znodes.payloads import encode_config
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.log.files.partition_metadata import PartitionMetadataFile
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
 from odradek.network.protocol.errors import ErrorCode
@@ -22,7 +22,7 @@ from odradek.network.protocol.messages.create_topics import (
 )
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
-from tests.client.topics import batch
+from tests.own_client.topics import batch
 from tests.support import wire
 from tests.support.cluster import CLOCK, running_cluster
 from tests.support.configs import TOPIC, change_configs

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from odradek import Cluster
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.errors import ClusterTimeoutError
 
 SMALL = {"offsets.topic.num.partitions": 1}

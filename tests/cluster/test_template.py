@@ -15,10 +15,12 @@ from pathlib import Path
 import pytest
 
 from odradek import Cluster, ClusterError
-from odradek.dev.children.child import ODRADEK, LoggedServer, free_ports, is_listening
-from odradek.dev.children.parent import METHOD
+from odradek.dev.children.server import LoggedServer
 from odradek.dev.children.template import owner
 from odradek.dev.children.template.owner import READ_AT_START, SWITCH, TEMPLATE
+from odradek.dev.ports import free_ports, is_listening
+from odradek.platform.children.parent import METHOD
+from odradek.platform.children.program import ODRADEK
 from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 from tests.support.process_table import (

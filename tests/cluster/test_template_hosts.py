@@ -7,9 +7,9 @@ import sys
 
 import pytest
 
-from odradek.dev.children.child import free_ports
-from odradek.dev.children.parent import METHOD
 from odradek.dev.children.template.owner import SWITCH
+from odradek.dev.ports import free_ports
+from odradek.platform.children.parent import METHOD
 from tests.support.cluster import python_environment
 from tests.support.debugger import Debugger
 from tests.support.platforms import linux_only

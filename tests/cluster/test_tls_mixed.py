@@ -12,12 +12,12 @@ import pytest
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.network.client.connection import Connection
 from odradek.network.client.security import client_security
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.socket_wrappers import ConnectionFailed
+from odradek.timer.polling import wait_until
 from tests.support.certificates import Authority, of_listener, server_settings
 from tests.support.cluster import CLOCK, HOST, Cluster
 from tests.support.controllers import controller, elect_controller

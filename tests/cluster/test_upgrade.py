@@ -18,7 +18,7 @@ import odradek
 from odradek.container.configuration import volumes
 from odradek.container.layout import Layout
 from odradek.container.plan import Plan, RefusedError
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.log.records.record import iter_records
 from odradek.log.remote.intent import load_intent
 from odradek.log.remote.store.folder import FolderStore

@@ -6,7 +6,7 @@ import socket
 import pytest
 
 from odradek.cli.cluster import zookeeper_health
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from tests.site.test_site import commands_in
 from tests.support.certificates import Authority

@@ -1,6 +1,6 @@
 """A broker with hundreds of topics across restarts of ZooKeeper, and topics too large for a znode."""
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic

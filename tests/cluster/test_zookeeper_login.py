@@ -11,7 +11,7 @@ from kazoo.exceptions import ConnectionDropped, NoAuthError
 from odradek.broker.monitoring.metrics import MetricsRegistry
 from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.controller.zk.ops import SetData
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import ZooKeeperServer
 from tests.support.cluster import CLOCK, Cluster
 from tests.support.crashes import LONG_SESSION, restart_quickly

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.cluster.test_controller import eventually
 from tests.support.cluster import CLOCK, Cluster
 from tests.support.controllers import controller

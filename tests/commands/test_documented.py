@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from odradek.dev.children.child import ManagedProcess
+from odradek.platform.children.child import ManagedProcess
 from tests.reference.kafka import cache_folder
 from tests.support.paths import ROOT
 from tests.support.polling import eventually

@@ -16,7 +16,7 @@ from typing import Literal
 from confluent_kafka import Producer, ShareConsumer
 from playwright.sync_api import Browser, Page
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.console.running import console_of, running_browser, running_console
 from tests.console.visit import LAPTOP, PHONE, Visit
 from tests.support.cluster import CLOCK, Cluster

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from playwright.sync_api import Browser, sync_playwright
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.console.content import fill
 from tests.support.cluster import HOST, Cluster, running_cluster
 from tests.support.prerequisites import require

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import BatchBuilder
 from odradek.network.protocol.messages import alter_client_quotas as quotas

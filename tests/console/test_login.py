@@ -10,7 +10,7 @@ import pytest
 from confluent_kafka import Consumer, TopicPartition
 from playwright.sync_api import Browser, Page, expect
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.protocol.messages import alter_client_quotas as quotas
 from odradek.network.protocol.messages.create_acls import AclCreation
 from tests.console.content import HARM

@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from odradek.broker.admin.configs import TOPIC_RESOURCE
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.console.content import OPEN_TRANSACTION
 from tests.console.running import console_of, running_console
 from tests.console.steps import button, commit, topic_with

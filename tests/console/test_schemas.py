@@ -12,7 +12,7 @@ from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 from playwright.sync_api import expect
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.console.content import HARM
 from tests.console.test_records import SCHEMA, shown
 from tests.console.visit import Visit

@@ -5,7 +5,7 @@ import os
 import pytest
 from playwright.sync_api import expect
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.console.running import console_of
 from tests.console.steps import button, commit, opened, restart, stopped, topic_with, values_of
 from tests.console.test_login import logged_in

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.console.content import HARM
 from tests.console.test_views import rows, stat
 from tests.support import wire

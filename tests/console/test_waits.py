@@ -5,7 +5,7 @@ import shutil
 import pytest
 from playwright.sync_api import expect
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.support import wire
 from tests.support.cluster import running_cluster
 from tests.support.commands import run

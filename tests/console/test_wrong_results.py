@@ -5,7 +5,7 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.log.records.record import BatchBuilder
 from tests.console.running import fresh_console
 from tests.console.steps import button, commit, committed, opened, stopped, topic_with, write

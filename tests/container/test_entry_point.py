@@ -16,8 +16,10 @@ from odradek.container.layout import Layout
 from odradek.container.plan import RefusedError
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo.session import KazooSession
-from odradek.dev.children.child import ODRADEK, ManagedProcess, free_ports, is_listening
-from odradek.dev.zookeeper.embedded import SocketZooKeeper
+from odradek.dev.ports import free_ports, is_listening
+from odradek.platform.children.child import ManagedProcess
+from odradek.platform.children.program import ODRADEK
+from odradek.processes.socket_zookeeper import SocketZooKeeper
 from tests.support import wire
 from tests.support.certificates import PASSWORD, Authority
 from tests.support.container import Container, health_script

@@ -14,7 +14,7 @@ from confluent_kafka import ConsumerGroupTopicPartitions, Producer
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 from odradek import Cluster
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.reference import kafka
 from tests.support.container import Container
 from tests.support.paths import ROOT

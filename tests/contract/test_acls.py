@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
+from odradek.timer.polling import wait_until
 from tests.contract.test_command_line import odradek
 from tests.reference import kafka
 from tests.support import wire

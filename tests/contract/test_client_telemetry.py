@@ -15,8 +15,7 @@ from typing import NamedTuple
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages import alter_configs
@@ -30,6 +29,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
 )
 from odradek.network.protocol.messages.list_client_metrics_resources import ListClientMetricsResourcesRequest
 from odradek.network.protocol.messages.push_telemetry import PushTelemetryRequest
+from odradek.timer.polling import wait_until
 from tests.contract.test_command_line import odradek
 from tests.reference import kafka
 from tests.support import wire

@@ -7,7 +7,7 @@ import contextlib
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.client.group_offsets import commit_offsets
 from tests.installation.interface import dashboard_series
 from tests.reference import jmx_exporter

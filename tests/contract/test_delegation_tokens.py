@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 
-from odradek.dev.polling import wait_until
 from odradek.network.client.connection import Connection
 from odradek.network.client.mechanisms import client_mechanism
 from odradek.network.protocol.errors import ErrorCode
@@ -23,6 +22,7 @@ from odradek.network.protocol.messages.renew_delegation_token import RenewDelega
 from odradek.network.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeRequest
 from odradek.network.socket_wrappers import ConnectionFailed
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster
 from tests.support.sasl import USERS, logged_in, running_sasl_cluster, sasl_port
 from tests.support.zookeeper import zookeeper_client

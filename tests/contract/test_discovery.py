@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.api import API
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_cluster import DescribeClusterRequest
@@ -18,6 +17,7 @@ from odradek.network.protocol.messages.describe_configs import (
 )
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster
 from tests.support.sockets import RawClient, api_versions_frame

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.incremental_alter_configs import (
@@ -12,6 +11,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, Cluster
 
 SET, DELETE = 0, 1

@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 
-from odradek.dev.polling import wait_until
 from odradek.log.records.record import Record
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
@@ -18,6 +17,7 @@ from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.describe_producers import DescribeProducersRequest
 from odradek.network.protocol.messages.describe_producers import TopicRequest as DescribeProducersTopic
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster, running_cluster
 from tests.support.configs import change_configs

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponsePartition
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster, running_cluster
 from tests.support.configs import change_configs

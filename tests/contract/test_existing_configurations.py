@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 from cryptography.hazmat.primitives.serialization import pkcs12
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.client.connection import Connection
 from odradek.network.client.security import client_security
 from odradek.network.protocol.errors import ErrorCode, ProtocolError

@@ -15,8 +15,7 @@ from click.testing import CliRunner
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.security.sasl.peer_logins import PeerLogins
 from odradek.cli.main import odradek
-from odradek.dev.children.child import free_ports, is_listening
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports, is_listening
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
@@ -29,6 +28,7 @@ from odradek.network.sasl.gssapi_exchange import GssapiClient
 from odradek.network.sasl.kerberos import Initiator, KerberosLogin
 from odradek.network.sasl.mechanism import ClientMechanism
 from odradek.network.socket_wrappers import ConnectionFailed
+from odradek.timer.polling import wait_until
 from tests.reference import kafka
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster
 from tests.support.configs import BROKER

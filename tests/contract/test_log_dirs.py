@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
@@ -25,6 +24,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, Cluster, running_cluster
 
 RATE = "replica.alter.log.dirs.io.max.bytes.per.second"

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from odradek.dev.polling import wait_until
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression.codecs import Codec
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
@@ -19,6 +18,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, HOST, Cluster
 

@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.old_formats import encode_message

@@ -12,7 +12,6 @@ from typing import Any
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from odradek.dev.polling import wait_until
 from odradek.network.client.connection import Connection
 from odradek.network.client.mechanisms import client_mechanism
 from odradek.network.protocol.errors import ErrorCode
@@ -32,6 +31,7 @@ from odradek.network.protocol.messages.sasl_authenticate import SaslAuthenticate
 from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeRequest
 from odradek.network.sasl.scram_credential import BY_CODE, MECHANISMS, salted_password
 from odradek.network.socket_wrappers import ConnectionFailed
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster
 from tests.support.sasl import LISTENER, USERS, logged_in, running_sasl_cluster, sasl_address, sasl_port

@@ -17,11 +17,11 @@ from confluent_kafka import Consumer, KafkaException, Producer
 from confluent_kafka.admin import AdminClient
 
 from odradek.cli.main import odradek
-from odradek.dev.polling import wait_until
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.connector.writing.sink import write_batches
 from odradek.spark_jobs.options.read import ReadOptions
 from odradek.spark_jobs.options.write import WriteOptions
+from odradek.timer.polling import wait_until
 from tests.reference import kafka
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster

@@ -8,8 +8,7 @@ from typing import Any
 
 import pytest
 
-from odradek.dev.children.child import free_ports, is_listening
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports, is_listening
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
@@ -21,6 +20,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeRequest
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster
 from tests.support.sasl import jaas
 

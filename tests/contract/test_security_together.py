@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
 
-from odradek.dev.polling import wait_until
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
 from odradek.network.protocol.messages.expire_delegation_token import ExpireDelegationTokenRequest
 from odradek.network.socket_wrappers import ConnectionFailed
+from odradek.timer.polling import wait_until
 from tests.contract.test_acls import LITERAL, PREFIXED, READ, WRITE, creation
 from tests.contract.test_command_line import odradek
 from tests.contract.test_quotas import alter as alter_quota

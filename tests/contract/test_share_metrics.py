@@ -7,7 +7,7 @@ import re
 import pytest
 
 from odradek.client.groups.share_offsets import set_start_offsets
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.log.topic_partition import TopicPartition
 from tests.support import wire
 from tests.support.cluster import running_cluster

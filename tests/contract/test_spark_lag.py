@@ -10,7 +10,7 @@ from odradek.broker.console.api.groups import group, lags
 from odradek.broker.console.question import Question
 from odradek.cli.main import odradek
 from odradek.client.groups.offsets import end_offsets
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.group_offsets import commit_offsets
 from tests.contract.test_spark_aborts import Driver

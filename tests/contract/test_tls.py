@@ -15,8 +15,7 @@ import confluent_kafka
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ProtocolError
@@ -31,6 +30,7 @@ from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.socket_wrappers import ConnectionFailed, SocketWrapper
 from odradek.network.tls.client import tls_wrapper
 from odradek.network.tls.settings import read_settings
+from odradek.timer.polling import wait_until
 from tests.reference import kafka
 from tests.support.certificates import PASSWORD, Authority, Identity, keytool, of_listener
 from tests.support.cluster import CLOCK, HOST, Cluster

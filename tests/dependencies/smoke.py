@@ -11,7 +11,7 @@ from kazoo.exceptions import NoAuthError
 
 from odradek.cli.terminal.progress import ByteProgress
 from odradek.dev import demo
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import find_java
 from odradek.log.records.checksum import crc32c
 from odradek.schemas.registry.client import JSON, Schema

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.differential import brokers, recordings
 from tests.differential.comparing import WORKERS, Reference, compare, report, shrink
 from tests.differential.running import run

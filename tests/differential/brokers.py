@@ -3,7 +3,7 @@
 import contextlib
 
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from tests.reference.kraft import KraftCluster

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.docker.engine import (
     BASE_TAG,
     KAFKA_SCRIPT,

@@ -14,9 +14,9 @@ import subprocess
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from odradek.dev.children.child import ManagedProcess
-from odradek.dev.polling import wait_until
 from odradek.dev.zookeeper.apache import class_path, library_folder
+from odradek.platform.children.child import ManagedProcess
+from odradek.timer.polling import wait_until
 from tests.reference import kafka
 from tests.support.cluster import CLOCK, ROOT
 from tests.support.paths import LOCK

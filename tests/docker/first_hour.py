@@ -11,7 +11,7 @@ import urllib.request
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from odradek.dev.children.child import is_listening
+from odradek.dev.ports import is_listening
 from tests.docker.engine import EngineUnavailableError
 from tests.docker.stand_ins import COMPOSE, engine_with_stand_ins
 from tests.support.compose import VARIABLES

@@ -15,7 +15,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.docker.engine import JAVA_TAG, Engine, compose_command
 from tests.support.cluster import ROOT, python_environment
 from tests.support.replication import IdempotentLoad, Reader

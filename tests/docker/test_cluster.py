@@ -17,8 +17,8 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
 
 from odradek import Cluster
-from odradek.dev.children.child import free_ports, is_listening
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports, is_listening
+from odradek.timer.polling import wait_until
 from tests.docker.engine import BASE_TAG, JAVA_TAG, Engine, build_program_image
 from tests.docker.including import Including
 from tests.docker.stack import SERVICES, Load, Stack, busy

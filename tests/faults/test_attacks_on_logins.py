@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from odradek.dev.polling import wait_until
 from odradek.network.client.connection import Connection
 from odradek.network.client.mechanisms import client_mechanism
 from odradek.network.protocol.errors import ErrorCode
@@ -25,6 +24,7 @@ from odradek.network.protocol.messages.offset_commit import (
 from odradek.network.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeRequest
 from odradek.network.socket_wrappers import ConnectionFailed
+from odradek.timer.polling import wait_until
 from tests.contract.test_acls import create, creation
 from tests.contract.test_quotas import alter as alter_quota
 from tests.contract.test_sasl_signed_tokens import BAD, GOOD, HANDLER, jwks

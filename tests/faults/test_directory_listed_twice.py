@@ -5,7 +5,7 @@ from __future__ import annotations
 from odradek.log.files.names import DirectoryKind, renamed_dir_name
 from odradek.log.files.partition_metadata import PartitionMetadataFile
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from tests.support import wire
 from tests.support.commands import run
 from tests.support.polling import eventually

@@ -14,7 +14,6 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 
-from odradek.dev.polling import wait_until
 from odradek.log.records.record import Record
 from odradek.log.tools.verify import Severity, Verifier
 from odradek.network.client.cluster_client import ClusterClient
@@ -31,6 +30,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
 )
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from odradek.timer.polling import wait_until
 from tests.support.batches import build_batch
 from tests.support.cluster import CLOCK, Cluster
 from tests.support.disks import fill, small_file_system

@@ -6,9 +6,9 @@ import re
 from collections.abc import Callable
 
 from odradek.broker.cluster.registration import MARGIN_MS
-from odradek.dev.polling import wait_until
 from odradek.log.directory.life_note import NOTE_FILE
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster
 

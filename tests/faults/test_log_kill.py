@@ -17,7 +17,7 @@ from odradek.log.management.manager import LogManager
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from odradek.timer.clock import SystemClock
 from odradek.timer.scheduler import BackgroundScheduler
 from tests.support.batches import checked_batches

@@ -13,7 +13,7 @@ import pytest
 from confluent_kafka import KafkaError, Producer
 from kafka import KafkaProducer
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.reference import kafka as reference
 from tests.support.cluster import HOST, Cluster
 from tests.support.faulty_proxy import FaultyProxy, Mishap

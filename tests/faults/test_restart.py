@@ -8,8 +8,8 @@ from collections.abc import Callable
 
 import pytest
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster
 

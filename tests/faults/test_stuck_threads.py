@@ -7,8 +7,8 @@ import sys
 
 import pytest
 
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, HOST, Cluster
 from tests.support.proxy import Proxy

@@ -13,7 +13,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from tests.fuzz.alone import Alone
 from tests.fuzz.broker_under_fire import UnderFire, under_fire

@@ -15,7 +15,7 @@ import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from odradek.network.protocol.header import RequestHeader, encode_request
 from tests.fuzz.crowd import QUESTION, SMALL_BUFFER, Crowd, allow_descriptors, storm

@@ -23,7 +23,7 @@ from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import iter_records
 from odradek.log.tools.dump import DumpOptions, dump_file
 from odradek.log.tools.verify import Verifier
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests.fuzz.file_damage import damage_as

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from odradek.dev.polling import wait_until
 from odradek.log.records.compression.codecs import Codec
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader, encode_request
@@ -24,6 +23,7 @@ from odradek.network.protocol.messages.create_topics import (
     CreateTopicsRequest,
 )
 from odradek.network.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
+from odradek.timer.polling import wait_until
 from tests.fuzz.broker_under_fire import UnderFire, under_fire
 from tests.fuzz.crowd import QUESTION, Crowd, allow_descriptors
 from tests.fuzz.files import fuzz_files

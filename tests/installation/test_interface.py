@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.installation.interface import current, listed
 from tests.support.cluster import HOST
 

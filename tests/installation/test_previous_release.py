@@ -8,8 +8,9 @@ import zipfile
 import pytest
 
 from odradek import Cluster
-from odradek.dev.children.child import ManagedProcess, free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.version import VERSION
+from odradek.platform.children.child import ManagedProcess
 from tests.installation.environments import Environment, write
 from tests.site.test_start import ADDRESS
 from tests.support.polling import eventually

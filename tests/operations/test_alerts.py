@@ -10,12 +10,13 @@ import pytest
 import yaml
 from markdown.extensions.toc import slugify
 
-from odradek.dev.children.child import ManagedProcess, free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsRequest,
     DeleteRecordsTopic,
 )
+from odradek.platform.children.child import ManagedProcess
 from tests.operations.hosts import run
 from tests.operations.test_monitoring import MONITORING, ask
 from tests.support import wire

@@ -17,9 +17,10 @@ import yaml
 from confluent_kafka import Consumer, KafkaError, Producer
 
 from odradek.client.groups.share_offsets import set_start_offsets
-from odradek.dev.children.child import ManagedProcess, free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.log.topic_partition import TopicPartition
+from odradek.platform.children.child import ManagedProcess
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, ROOT, Cluster, running_cluster
 from tests.support.compose import services
 from tests.support.kafka4 import KAFKA4

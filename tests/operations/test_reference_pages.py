@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from odradek.dev.children.child import free_ports, is_listening
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports, is_listening
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, ROOT, Cluster, python_environment, running_cluster
 from tests.support.dev_command import Command
 

@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from odradek.dev.children.child import free_ports
 from odradek.dev.cluster.brokers import small_cluster_settings
+from odradek.dev.ports import free_ports
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest

@@ -9,8 +9,9 @@ import sys
 import pytest
 
 from benchmarks.method.targets import children
-from odradek.dev.children.child import ManagedProcess, free_ports, is_listening
+from odradek.dev.ports import free_ports, is_listening
 from odradek.network.protocol.errors import ErrorCode
+from odradek.platform.children.child import ManagedProcess
 from tests.operations.hosts import UNIT
 from tests.support import seccomp, wire
 from tests.support.cluster import HOST, Cluster, python_environment

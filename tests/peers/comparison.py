@@ -20,8 +20,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from odradek.dev.children.child import free_ports
 from odradek.dev.cluster.brokers import small_cluster_settings
+from odradek.dev.ports import free_ports
 from tests.peers.outcomes import Outcomes
 from tests.reference.kraft import KraftCluster
 from tests.support.cluster import CLOCK, Cluster, Kind

@@ -11,7 +11,7 @@ import types
 from collections.abc import Iterator
 from pathlib import Path
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper, ZooKeeperServer
 from odradek.timer.clock import SystemClock
 from tests.support.zookeeper_servers import ZooKeeperKind, zookeeper_server

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.support.certificates import Authority, Identity, server_settings
 from tests.support.cluster import HOST, Cluster
 from tests.support.sasl import jaas

@@ -14,8 +14,9 @@ import sys
 import urllib.request
 from pathlib import Path
 
-from odradek.dev.children.child import ManagedProcess, free_ports, is_listening
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports, is_listening
+from odradek.platform.children.child import ManagedProcess
+from odradek.timer.polling import wait_until
 from tests.peers.comparison import Peer, Run, main
 from tests.peers.compose import docker
 from tests.peers.outcomes import Outcomes, of_go

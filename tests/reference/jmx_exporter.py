@@ -5,7 +5,7 @@
 
 import json
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.reference.kafka import maven_jars
 
 VERSION = "1.0.1"

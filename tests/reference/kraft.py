@@ -10,9 +10,10 @@ import subprocess
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from odradek.dev.children.child import ManagedProcess, free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.protocol.uuids import new_uuid, to_text
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
+from odradek.platform.children.child import ManagedProcess
 from tests.reference import kafka
 from tests.support.cluster import HOST, ROOT, Broker, Cluster, python_environment
 

@@ -11,9 +11,9 @@ from collections.abc import Callable
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from odradek.dev.polling import wait_until
 from odradek.log.files.checkpoint import OffsetCheckpoint
 from odradek.log.topic_partition import TopicPartition as LogPartition
+from odradek.timer.polling import wait_until
 from tests.reference.kafka import require
 from tests.support.cluster import CLOCK, Cluster, Kind
 from tests.support.until_end import until_end

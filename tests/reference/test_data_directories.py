@@ -21,7 +21,7 @@ from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.record import Record, iter_records
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from odradek.timer.clock import SystemClock
 from odradek.timer.scheduler import BackgroundScheduler
 from tests.reference.kafka import require, run_tool

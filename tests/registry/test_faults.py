@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR
 from odradek.registry.store import transactional_id
 from tests.support.polling import eventually

@@ -11,7 +11,7 @@ import pytest
 
 from odradek.client.admin.configs import TOPIC_RESOURCE, alter_configs
 from odradek.client.producer import ProducerSettings
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.registry.errors import RestError
 from odradek.registry.highest_ids import SUFFIX, HighestIds

@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from odradek import Cluster
-from odradek.dev.children.child import ManagedProcess, free_ports
+from odradek.dev.ports import free_ports
+from odradek.platform.children.child import ManagedProcess
 from tests.cluster.test_pytest_plugin import run_pytest
 from tests.spark.unactivated import run_unactivated
 from tests.support.cluster import ROOT, python_environment

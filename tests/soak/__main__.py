@@ -12,7 +12,7 @@ import tempfile
 import urllib.request
 from pathlib import Path
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from tests.soak.samples import SECONDS, Sample, SampleFile, judge, plot, read_samples
 from tests.soak.work import Work

@@ -10,9 +10,10 @@ import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
-from odradek.dev.children.child import ManagedProcess, free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import find_java
+from odradek.platform.children.child import ManagedProcess
+from odradek.timer.polling import wait_until
 from tests.reference.kafka import cache_folder
 from tests.support.cluster import CLOCK, HOST
 from tests.support.fetched import extract, fetched_once

@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pyspark
 
-from odradek.dev.children.child import ManagedProcess, free_ports, is_listening
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports, is_listening
+from odradek.platform.children.child import ManagedProcess
 from odradek.spark_jobs.workers.package import python_with_folder
+from odradek.timer.polling import wait_until
 from tests.spark.standalone import SMALL_JVM
 from tests.support.cluster import CLOCK, HOST, python_environment
 

@@ -26,8 +26,8 @@ from pathlib import Path
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
+from odradek.timer.polling import wait_until
 from tests.spark.standalone import SMALL_JVM, Standalone, standalone
 from tests.spark.topics import make_topic
 from tests.support.cluster import CLOCK, ROOT, Cluster, Kind, features_for, python_environment, running_cluster

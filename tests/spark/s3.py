@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from pyarrow.fs import S3FileSystem
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.reference.kafka import cache_folder
 from tests.support.fetched import fetched_once
 from tests.support.polling import eventually

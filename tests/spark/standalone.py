@@ -11,8 +11,9 @@ from pathlib import Path
 
 import pyspark
 
-from odradek.dev.children.child import ManagedProcess, free_ports, is_listening
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports, is_listening
+from odradek.platform.children.child import ManagedProcess
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, HOST
 
 INSTALLED = Path(pyspark.__file__).parent

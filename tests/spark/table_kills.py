@@ -23,8 +23,8 @@ from pathlib import Path
 
 from pyarrow.fs import FileSelector, LocalFileSystem
 
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
+from odradek.timer.polling import wait_until
 from tests.spark.s3 import BUCKET, s3_server
 from tests.spark.table_driver import SPARK_ARGUMENTS, jar_environment
 from tests.spark.tables import RELEASES, Record, committed_records, read_table, send

@@ -13,11 +13,11 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from odradek.dev.polling import wait_until
 from odradek.spark_jobs.driver.session import Files
 from odradek.spark_jobs.jobs import archive as archive_job
 from odradek.spark_jobs.jobs import restore as restore_job
 from odradek.spark_jobs.jobs.archive import Archive
+from odradek.timer.polling import wait_until
 from tests.spark.topics import fill, in_order, make_topic, reader
 from tests.support.cluster import CLOCK, ROOT, Cluster, python_environment
 

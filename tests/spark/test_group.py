@@ -9,9 +9,9 @@ from click.testing import CliRunner
 from confluent_kafka import Consumer, TopicPartition
 
 from odradek.cli.admin.groups import command as groups_command
-from odradek.dev.polling import wait_until
 from odradek.spark_jobs.lag import LagListener, described
 from odradek.spark_jobs.lag_metrics import prometheus_text
+from odradek.timer.polling import wait_until
 from tests.spark.test_stream import read_back, run_available_now, stream
 from tests.spark.topics import fill, make_topic, reader
 from tests.support.cluster import CLOCK, Cluster

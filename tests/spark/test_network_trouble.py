@@ -8,8 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
+from odradek.timer.polling import wait_until
 from tests.spark import connector
 from tests.spark.test_effectively_once import ONCE
 from tests.spark.topics import make_topic, reader

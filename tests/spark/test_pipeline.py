@@ -16,7 +16,7 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.serialization import SerializationContext
 
-from odradek.dev.polling import wait_until
+from odradek.timer.polling import wait_until
 from tests.installation.environments import build
 from tests.spark.standalone import standalone
 from tests.spark.topics import make_topic

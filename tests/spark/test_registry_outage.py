@@ -11,7 +11,7 @@ import pytest
 from pyspark.errors import PythonException
 
 from odradek import Cluster
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.schemas.framing import frame_head
 from odradek.spark_jobs.schemas import from_schema_registry, to_schema_registry
 from tests.support.registry import avro, running_registry

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 from confluent_kafka import Producer
 
-from odradek.dev.polling import wait_until
 from odradek.network.inputs.java_regex import PatternError, compile_java
 from odradek.spark_jobs.connector.offsets.planning import from_json, to_json
 from odradek.spark_jobs.lag import described
+from odradek.timer.polling import wait_until
 from tests.spark import connector
 from tests.spark.topics import fill, in_order, make_topic
 from tests.support.cluster import CLOCK, Cluster

@@ -15,10 +15,10 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from odradek.dev.polling import wait_until
 from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.lag import Lag, LagListener
 from odradek.spark_jobs.options.checks import OptionError
+from odradek.timer.polling import wait_until
 from tests.spark.topics import fill, make_topic
 from tests.support.cluster import CLOCK, ROOT, Cluster, python_environment
 

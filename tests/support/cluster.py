@@ -10,13 +10,16 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Literal
 
-from odradek.dev.children.child import ODRADEK, LoggedServer, ManagedProcess, free_ports, is_listening
+from odradek.dev.children.server import LoggedServer
 from odradek.dev.children.template.owner import TEMPLATE
 from odradek.dev.cluster.brokers import small_cluster_settings
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports, is_listening
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
+from odradek.platform.children.child import ManagedProcess
+from odradek.platform.children.program import ODRADEK
 from odradek.timer.clock import SystemClock
+from odradek.timer.polling import wait_until
 from tests import tiers
 from tests.reference import kafka
 from tests.support.administration import Administration

@@ -6,7 +6,7 @@ import textwrap
 
 from odradek.client.admin.acls import list_acls
 from odradek.cluster_file.reading import read_files
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.support import commands
 from tests.support.cluster import HOST, Cluster
 

@@ -16,7 +16,7 @@ from odradek.network.protocol.messages.consumer_group_heartbeat import (
     TopicPartitions,
 )
 from odradek.network.protocol.uuids import new_uuid, to_text
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from tests.support.polling import eventually
 
 Owned = set[tuple[bytes, int]]

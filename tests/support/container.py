@@ -8,7 +8,7 @@ import tempfile
 from odradek.container import health
 from odradek.container.configuration.planning import make_plan
 from odradek.container.layout import ROOT_VARIABLE, Layout
-from odradek.dev.children.child import STOP_TIMEOUT_S
+from odradek.platform.children.child import STOP_TIMEOUT_S
 from odradek.timer.clock import SystemClock
 from tests.support.cluster import python_environment
 from tests.support.paths import ROOT

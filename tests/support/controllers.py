@@ -9,8 +9,8 @@ from collections.abc import Collection
 from kazoo.client import KazooClient
 from kazoo.exceptions import NoNodeError
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster
 

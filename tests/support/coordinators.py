@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Literal
 
 from odradek.broker.internal_topic_names import partition_for
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, Broker, Cluster
 from tests.support.replication import leader_of, partitions_of, wait_in_sync
 from tests.support.wire import call

@@ -8,7 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from odradek.dev.polling import wait_until
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, ROOT, python_environment
 
 TIMEOUT_MS = 60_000

@@ -8,10 +8,11 @@ import socket
 import sys
 from pathlib import Path
 
-from odradek.dev.children import parent
-from odradek.dev.children.child import ManagedProcess, free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import java_command
+from odradek.platform.children import parent
+from odradek.platform.children.child import ManagedProcess
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, HOST, START_TIMEOUT_MS
 from tests.support.proxy import Proxy
 from tests.support.suspend import suspend

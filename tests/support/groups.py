@@ -21,10 +21,10 @@ from odradek.broker.coordinators.groups.offsets.commits import Results
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.consumer_protocol_subscription import ConsumerProtocolSubscription
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
+from odradek.reporting.metrics import NULL_METRICS
 from odradek.timer.clock import ManualClock
 from odradek.timer.executor import InlineExecutor
-from odradek.timer.metrics import NULL_METRICS
 from odradek.timer.purgatory import Purgatory
 from odradek.timer.scheduler import ManualScheduler
 from odradek.timer.timer import SystemTimer

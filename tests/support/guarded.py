@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.client.connection import Connection
 from odradek.network.client.security import client_security
 from odradek.network.protocol.messages.metadata import MetadataRequest

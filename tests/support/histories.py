@@ -31,7 +31,7 @@ from odradek.log.records.record import BatchBuilder, ControlType, EndTxnMarker, 
 from odradek.log.recovery.loader import LoadOptions, open_log
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.transaction_log_value import PartitionsSchema, TransactionLogValue
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 

@@ -34,7 +34,7 @@ _CLOCK = {
 _THREAD = {"threading.Thread", "threading.Timer", "concurrent.futures.ThreadPoolExecutor"}
 _CHANCE = {"os.urandom", "uuid.uuid1", "uuid.uuid4"}
 _CHANCE_MODULES = {"random", "secrets"}
-_SOURCES = {"timer.chance.SystemChance", "timer.chance.SeededChance"}
+_SOURCES = {"odradek.platform.chance.SystemChance", "odradek.platform.chance.SeededChance"}
 
 
 @dataclass(slots=True)

@@ -14,8 +14,8 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
+from odradek.timer.polling import wait_until
 from tests import tiers
 from tests.support.cluster import CLOCK, HOST
 from tests.support.prerequisites import unavailable

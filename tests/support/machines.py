@@ -4,8 +4,10 @@ import http.client
 import re
 from contextlib import closing
 
-from odradek.dev.children.child import ODRADEK, ManagedProcess, free_ports, is_listening
 from odradek.dev.cluster.brokers import small_cluster_settings
+from odradek.dev.ports import free_ports, is_listening
+from odradek.platform.children.child import ManagedProcess
+from odradek.platform.children.program import ODRADEK
 from tests.support.cluster import HOST, NO_SYNCS, SETTINGS, STOP_TIMEOUT_S
 from tests.support.polling import eventually
 

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.reference import kafka
 from tests.support.cluster import Broker
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster
 from tests.support.replication import seen_partitions

@@ -9,8 +9,9 @@ import ssl
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlsplit
 
-from odradek.dev.children.child import ODRADEK, ManagedProcess
 from odradek.dev.cluster.registry import READY
+from odradek.platform.children.child import ManagedProcess
+from odradek.platform.children.program import ODRADEK
 from tests.support.polling import eventually
 from tests.support.suspend import suspend
 

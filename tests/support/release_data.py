@@ -18,8 +18,8 @@ from pathlib import Path
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, main_module
 from tests.support.registry import Rest, avro
 from tests.support.releases import FIXTURES, SEALED_RELEASE, TIERED_RELEASE, serving, since, source_of

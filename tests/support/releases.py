@@ -12,8 +12,8 @@ import tarfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from odradek.dev.children.child import ManagedProcess
-from odradek.dev.polling import wait_until
+from odradek.platform.children.child import ManagedProcess
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, START_TIMEOUT_MS, STOP_TIMEOUT_S, Broker, main_module
 from tests.support.paths import GOLDEN, ROOT
 from tests.support.prerequisites import require, unavailable

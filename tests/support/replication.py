@@ -14,12 +14,12 @@ from typing import Any
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from kafka import KafkaProducer
 
-from odradek.dev.polling import wait_until
 from odradek.log.files.checkpoint import OffsetCheckpoint
 from odradek.log.tools.verify import Severity, Verifier
 from odradek.log.topic_partition import TopicPartition as LogPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster
 

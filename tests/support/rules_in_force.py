@@ -9,7 +9,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
-from odradek.dev.polling import wait_until
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_user_scram_credentials import (
@@ -23,6 +22,7 @@ from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, Dele
 from odradek.network.protocol.messages.expire_delegation_token import ExpireDelegationTokenRequest
 from odradek.network.sasl.scram_credential import MECHANISMS, salted_password
 from odradek.network.socket_wrappers import ConnectionFailed
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster
 from tests.support.guarded import Guarded, by_token, scram, seen_topics

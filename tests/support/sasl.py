@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.client.connection import Connection
 from odradek.network.client.mechanisms import client_mechanism
 from odradek.network.sasl.login import log_in

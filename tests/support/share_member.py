@@ -16,7 +16,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from odradek.network.protocol.uuids import new_uuid, to_text
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from tests.support import wire
 from tests.support.cluster import CLOCK
 from tests.support.polling import eventually

@@ -23,8 +23,8 @@ from odradek.network.server.config import ListenerConfig, SocketServerConfig
 from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.requests.request import Request
 from odradek.network.server.socket_server import SocketServer
+from odradek.reporting.metrics import NULL_METRICS, Family
 from odradek.timer.clock import SystemClock
-from odradek.timer.metrics import NULL_METRICS, Family
 
 WAIT_S = 60.0
 
@@ -53,7 +53,7 @@ class Recorded:
 
 
 class RecordingMetrics:
-    """Satisfies `timer.metrics.Metrics` and keeps everything."""
+    """Satisfies `odradek.reporting.metrics.Metrics` and keeps everything."""
 
     def __init__(self) -> None:
         self.gauges: dict[tuple[Any, ...], Callable[[], float]] = {}

@@ -8,8 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from odradek.dev.polling import wait_until
 from odradek.timer.clock import SystemClock
+from odradek.timer.polling import wait_until
 
 # "Z": a thread that has ended.
 _STOPPED = {"T", "Z"}

@@ -15,7 +15,7 @@ from odradek.log.remote.store.layout import Place
 from odradek.log.remote.upload import Upload
 from odradek.log.segments.txn_index import AbortedTxn
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 
 PLACE = Place("old-cluster", "t", bytes(range(16)), 0)
 FIRST_TIMESTAMP = 1_700_000_000_000

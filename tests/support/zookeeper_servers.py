@@ -8,7 +8,7 @@ from typing import Literal
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper, ZooKeeperServer
 from odradek.timer.clock import SystemClock
 from tests.support.cluster import use_template

@@ -5,9 +5,10 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from odradek.dev.children import parent
-from odradek.dev.children.child import ManagedProcess, free_ports
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import ZooKeeperServer, java_command
+from odradek.platform.children import parent
+from odradek.platform.children.child import ManagedProcess
 from tests.support.certificates import PASSWORD, Authority
 from tests.support.cluster import HOST
 

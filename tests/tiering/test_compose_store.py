@@ -7,7 +7,7 @@ import tempfile
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.log.remote.store.interface import StoreError
 from odradek.log.remote.store.opening import open_store
 from odradek.log.remote.store.probe import probe

@@ -2,7 +2,7 @@
 
 import time
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.support import wire
 from tests.support.cluster import running_cluster
 from tests.support.tiering import TIERED_TOPIC, folder_settings, wait_tiered

@@ -9,7 +9,7 @@ from urllib.request import ProxyHandler, build_opener
 import pytest
 
 from odradek.broker.console.records.responses import responses
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode as E

@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,

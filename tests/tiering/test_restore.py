@@ -8,7 +8,7 @@ from odradek.client.errors import CommandError
 from odradek.log.remote.manifest_format import save_displaced
 from odradek.log.remote.store.opening import open_store
 from odradek.network.protocol.errors import ErrorCode
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from tests.site.test_site import commands_in
 from tests.support import wire
 from tests.support.cluster import running_cluster

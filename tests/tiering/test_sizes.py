@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from tests.console.running import console_of, running_browser
 from tests.console.test_views import rows, stat

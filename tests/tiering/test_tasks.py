@@ -7,7 +7,7 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.support import wire
 from tests.support.cluster import HOST, running_cluster
 from tests.support.commands import run

@@ -29,13 +29,14 @@ from tests.support.house import (
     product,
 )
 
-_BASE = ("timer", "odradek.platform")
+_BASE = ("odradek.reporting", "timer", "odradek.platform")
 _LIBRARIES = (*_BASE, "network", "log", "odradek.client", "odradek.schemas")
 _DAEMON = (*_LIBRARIES, "controller", "broker", "odradek.cluster_file")
 
 BELOW: dict[str, tuple[str, ...]] = {
-    "timer": (),
-    "odradek.platform": ("timer",),
+    "odradek.reporting": (),
+    "timer": ("odradek.reporting",),
+    "odradek.platform": ("odradek.reporting", "timer"),
     "network": _BASE,
     "log": _BASE,
     "controller": (*_BASE, "network", "log.topic_partition"),
@@ -47,9 +48,9 @@ BELOW: dict[str, tuple[str, ...]] = {
     "spark_jobs": (*_LIBRARIES, "odradek.cluster_file", "odradek.copying"),
     "odradek.registry": _LIBRARIES,
     "odradek.dev": _DAEMON,
-    "odradek.processes": (*_DAEMON, "odradek.dev"),
+    "odradek.processes": _DAEMON,
     "odradek.cli": (*_DAEMON, "odradek.copying", "spark_jobs", "odradek.registry", "odradek.dev", "odradek.processes"),
-    "odradek.container": (*_DAEMON, "odradek.dev", "odradek.processes", "odradek.cli"),
+    "odradek.container": (*_DAEMON, "odradek.processes", "odradek.cli"),
     "odradek": (*_DAEMON, "odradek.dev", "odradek.cli"),
     "odradek.testing": (*_DAEMON, "odradek.dev", "odradek.container", "odradek"),
 }
@@ -64,7 +65,7 @@ NO_JOB = {"common", "misc", "util", "utils"}
 THREADS = {
     # Where threads live: every loop around a step, the loops of the network (those of an acceptor and a processor are
     # event loops, those of the handler pool count their idle time and end one by one), and pools.
-    "odradek/dev/children/parent.py": 1,  # a child watches its parent's pipe before anything else of ours is imported
+    "odradek/platform/children/parent.py": 1,  # a child watches its parent's pipe before it imports anything else
     "odradek/platform/windows/children.py": 1,  # the same for the parent's request to stop
     "timer/worker.py": 1,
     "network/client/any_broker.py": 1,  # a silent broker must not keep the blocking client from asking another
@@ -84,7 +85,7 @@ THREADS = {
 }
 
 CHANCE = {
-    "timer/chance.py": 1,
+    "odradek/platform/chance.py": 1,
     # In a user's process: names of topics, the token of a control connection.
     "odradek/dev/unmocked.py": 1,
     "odradek/cli/servers/dev.py": 1,
@@ -103,7 +104,7 @@ SOURCES = {
     "odradek/cli/records/sender.py": 1,  # the first partition for records without a key
     "odradek/cli/remote/command.py": 1,  # the names of restored segments
     "odradek/cli/remote/recovery.py": 1,  # the names of the pages of a rebuilt manifest
-    "odradek/dev/children/child.py": 1,  # free ports
+    "odradek/dev/ports.py": 1,
     "odradek/dev/faults/chaos.py": 1,
     "controller/zk/embedded/__main__.py": 1,
     "controller/zk/kazoo/connection.py": 1,  # the order of the servers
@@ -346,7 +347,7 @@ class TestRules:
             "import time, random, threading as t, datetime\n"
             "from time import monotonic as now\n"
             "from uuid import uuid4\n"
-            "from odradek.timer.chance import SystemChance as Dice\n"
+            "from odradek.platform.chance import SystemChance as Dice\n"
             "def f(rng: random.Random) -> threading.Thread: return now() + time.sleep(1)\n"
             "def h(dice: Dice) -> Dice: return Dice()\n"
             "def g(new_id=uuid4): return t.Thread(target=f), random.Random(0), random.choice, datetime.datetime.now()\n"
@@ -359,7 +360,7 @@ class TestRules:
             ("clock", "datetime.datetime.now"),
             ("clock", "time.monotonic"),
             ("clock", "time.sleep"),
-            ("source of chance", "timer.chance.SystemChance"),
+            ("source of chance", "odradek.platform.chance.SystemChance"),
             ("thread", "threading.Thread"),
         ]
 

@@ -42,9 +42,9 @@ from odradek.network.protocol.messages.update_metadata import (
     UpdateMetadataTopicState,
 )
 from odradek.network.server.requests.channel import ChannelClosed, RequestChannel
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
+from odradek.reporting.metrics import NULL_METRICS
 from odradek.timer.clock import SystemClock
-from odradek.timer.metrics import NULL_METRICS
 from odradek.timer.news import News
 from tests.support.batches import checked_batches
 from tests.unit.log.harness import Harness, append, contents

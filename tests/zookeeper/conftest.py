@@ -9,9 +9,10 @@ from typing import Protocol
 
 import pytest
 
-from odradek.dev.children.child import ManagedProcess, free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper, ZooKeeperServer, is_serving
+from odradek.platform.children.child import ManagedProcess
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK, HOST, ROOT
 
 # Nodes with a time to live are off by default in ZooKeeper.

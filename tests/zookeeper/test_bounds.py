@@ -20,9 +20,9 @@ from odradek.controller.zk.embedded.protocol.jute import (
     text_bytes,
     vector_bytes,
 )
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
+from odradek.timer.polling import wait_until
 from tests.support import zookeeper_wire as wire
 from tests.support.cluster import CLOCK
 from tests.support.zookeeper_wire import WireClient

@@ -17,9 +17,9 @@ from odradek.controller.zk.kazoo.size_limit import DEFAULT_MAX_BUFFER
 from odradek.controller.zk.kazoo.watches import SetWatches
 from odradek.controller.zk.ops import Check, Create, Exists, GetData, Multi, SetData
 from odradek.controller.zk.session import DataHandler, RequestTooLargeError, SessionExpiredError
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import ZooKeeperServer
+from odradek.timer.polling import wait_until
 from tests.support.cluster import CLOCK
 from tests.support.ensemble import Ensemble
 from tests.support.proxy import Proxy

@@ -7,7 +7,7 @@ import threading
 from pathlib import Path
 
 from odradek.controller.zk.embedded.protocol import codes
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from tests.support import zookeeper_wire as wire
 from tests.support.cluster import CLOCK

@@ -7,7 +7,7 @@ import pytest
 
 from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.controller.zk.ops import Create, GetData, SetData
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.reference.kafka import maven_jars
 from tests.support import wire
 from tests.support.cluster import CLOCK, running_cluster

@@ -16,7 +16,7 @@ from benchmarks.failures.lost_machine.loads import SETTINGS
 from benchmarks.failures.lost_machine.machines import LIMIT_S, MACHINES, ZOOKEEPER_PORT, Machines
 from benchmarks.failures.waiting import wait
 from odradek.client.admin.topics import create_topic
-from odradek.dev.children.child import ManagedProcess
+from odradek.platform.children.child import ManagedProcess
 
 _PARTITIONS, _TOPICS = 5_000, 25
 _KAFKAS_SESSION = {"zookeeper.session.timeout.ms": "18000"}

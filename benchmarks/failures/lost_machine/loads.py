@@ -13,7 +13,7 @@ from benchmarks.failures.lost_machine.client import CLIENTS, PARTITIONS
 from benchmarks.failures.lost_machine.machines import MACHINES, Machines
 from benchmarks.failures.lost_machine.topics import values_in
 from odradek.client.admin.topics import create_topic
-from odradek.dev.children.child import ManagedProcess
+from odradek.platform.children.child import ManagedProcess
 from tests.reference import kafka
 
 NAMES = ("Java", *CLIENTS)

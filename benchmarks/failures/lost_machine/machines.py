@@ -13,12 +13,12 @@ from pathlib import Path
 from benchmarks.failures.waiting import wait
 from benchmarks.latency.ordinary.sides import variant_named
 from benchmarks.method.clusters import comparable_cluster
-from odradek.dev.children.child import ManagedProcess
 from odradek.dev.zookeeper.apache import java_command
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
 from odradek.network.client.security import client_security
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.platform.children.child import ManagedProcess
 from tests.campaign.network import Network
 from tests.support.certificates import Authority
 from tests.support.cluster import CLOCK, Kind

@@ -16,13 +16,13 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,
     ReassignableTopic,
 )
 from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest
+from odradek.timer.polling import wait_until
 from tests.peers import sarama
 from tests.peers.sources import kept
 from tests.support.cluster import CLOCK, Cluster

@@ -27,7 +27,7 @@ from benchmarks.interference.aged.requests import Figures
 from benchmarks.interference.aged.rows import PARTS
 from benchmarks.method import targets
 from benchmarks.method.targets import ROOT, BrokerTarget, KafkaTarget, OdradekTarget, start_zookeeper
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.reference import kafka, kraft
 
 _CACHE = Path(os.environ.get("ODRADEK_CACHE", ROOT / ".cache")) / "aged"

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from benchmarks.interference.aged.requests import Figures, batch, check, connect, produce_request
 from benchmarks.method.targets import CLOCK, TICKS, Target, children, cpu_seconds
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.produce import PartitionProduceData
+from odradek.timer.polling import wait_until
 
 TOPIC = "bystander"
 WAIT_MS = 600_000

@@ -18,11 +18,11 @@ from benchmarks.method.raw_topic import Brokers
 from benchmarks.method.rounds import log
 from benchmarks.method.targets import CLOCK, HOST, ROOT, start_zookeeper
 from odradek.client.admin.users import new_password
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
+from odradek.timer.polling import wait_until
 from tests.support.certificates import Authority, of_listener, server_settings
 from tests.support.cluster import Cluster
 from tests.support.configs import BROKER

@@ -24,7 +24,7 @@ from pathlib import Path
 from benchmarks.method.rounds import Comparison, limits_of, parser_of, report
 from benchmarks.throughput.tiering import growth, transfers
 from benchmarks.throughput.tiering.setup import Bench
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.timer.clock import SystemClock
 from tests.support.zookeeper_servers import zookeeper_server
 

@@ -13,9 +13,9 @@ from pathlib import Path
 from benchmarks.method.raw_clients import MODERN, Producer
 from benchmarks.method.raw_topic import Brokers, RawTopic
 from benchmarks.method.rounds import Comparison, Conditions, Found, Spread
-from odradek.dev.polling import wait_until
 from odradek.log.remote.store.interface import Store
 from odradek.log.remote.store.opening import SETTING, open_store
+from odradek.timer.polling import wait_until
 from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster, running_cluster
 

@@ -15,7 +15,7 @@ from odradek.controller.zk.change_listener import ChangeListener
 from odradek.controller.zk.session import SessionExpiredError
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import decode_config, decode_config_change
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
 
 if TYPE_CHECKING:
     from odradek.controller.zk.client import ZkClient

@@ -23,7 +23,7 @@ from odradek.broker.config.keys.definition import ConfigError, ConfigType, Updat
 from odradek.controller.zk.znodes.access import ControllerMovedError
 from odradek.controller.zk.znodes.configs import ConfigConflictError
 from odradek.platform import needs_extra
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
 
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig

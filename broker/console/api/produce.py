@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from odradek.log.records.record import Header
     from odradek.network.client.cluster_client import ClusterClient
     from odradek.network.client.cluster_metadata import TopicMetadata
-    from odradek.timer.chance import Chance
+    from odradek.platform.chance import Chance
     from odradek.timer.clock import Clock
 
 MAX_RECORD_BYTES = 100 * 1024

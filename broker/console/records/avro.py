@@ -16,8 +16,8 @@ from typing import Any
 
 from odradek.broker.console.records.json_pieces import SHORT_BYTES, Utf8
 from odradek.network.inputs.json_text import parse_json
+from odradek.reporting.plurals import counted
 from odradek.schemas.decimals import decimal_text
-from odradek.timer.plurals import counted
 
 MAX_DEPTH = 64
 MAX_ITEMS = 100_000

@@ -11,7 +11,7 @@ from typing import Any
 import msgpack
 
 from odradek.broker.console.records.json_pieces import SHORT_BYTES, Members, Utf8
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 MAX_DEPTH = 64
 MAX_ITEMS = 1_000_000

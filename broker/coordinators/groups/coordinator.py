@@ -53,14 +53,14 @@ from odradek.broker.coordinators.ownership import RELOAD_MS
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import new_uuid, to_text
-from odradek.timer.chance import Chance, random_uuid
+from odradek.platform.chance import Chance, random_uuid
+from odradek.platform.traced_lock import TracedLock
+from odradek.reporting.metrics import Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import Metrics
 from odradek.timer.pacing import paced
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
 from odradek.timer.timer import Timer
-from odradek.timer.traced_lock import TracedLock
 
 _METRICS = ("kafka.coordinator.group", "GroupMetadataManager")
 

@@ -11,8 +11,8 @@ from odradek.broker.coordinators.groups.group_offsets import Committer, GroupOff
 from odradek.broker.coordinators.groups.presence import Presence
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
+from odradek.platform.traced_lock import TracedLock
 from odradek.timer.clock import Clock
-from odradek.timer.traced_lock import TracedLock
 
 
 class GroupType(Enum):

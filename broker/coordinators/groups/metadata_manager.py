@@ -17,8 +17,8 @@ from odradek.broker.coordinators.ownership import Ownership
 from odradek.broker.internal_topic_names import partition_for
 from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.reporting.metrics import NULL_METRICS, Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import NULL_METRICS, Metrics
 
 logger = logging.getLogger("broker.coordinators.groups.metadata_manager")
 

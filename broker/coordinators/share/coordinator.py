@@ -21,8 +21,8 @@ from odradek.broker.coordinators.share.persister import Done, ShareKey, StateCha
 from odradek.broker.coordinators.share.shard import Shard
 from odradek.controller.topic_names import SHARE_TOPIC
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.reporting.metrics import NULL_METRICS, Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.coordinators.share.coordinator")

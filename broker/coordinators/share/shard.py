@@ -29,9 +29,9 @@ from odradek.broker.coordinators.stored_records import scans_of
 from odradek.log.records.batch import NO_SEQUENCE
 from odradek.log.records.record import encode_record
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.platform.traced_lock import TracedLock
 from odradek.timer.clock import Clock
 from odradek.timer.pacing import paced
-from odradek.timer.traced_lock import TracedLock
 
 logger = logging.getLogger("broker.coordinators.share.shard")
 

@@ -27,8 +27,8 @@ from odradek.network.protocol.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
+from odradek.reporting.metrics import NULL_METRICS, Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.scheduler import ScheduledTask, Scheduler
 from odradek.timer.worker import Workers
 

@@ -17,7 +17,7 @@ from enum import IntEnum
 from odradek.log.producers.entry import TRANSACTION_VERSION_2
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
 
 NO_PRODUCER_ID = -1
 NO_PRODUCER_EPOCH = -1

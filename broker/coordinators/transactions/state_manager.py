@@ -33,8 +33,8 @@ from odradek.log.records.batch import HEADER_SIZE
 from odradek.log.records.record import BatchBuilder
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.reporting.metrics import NULL_METRICS, Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.pacing import paced
 
 logger = logging.getLogger("broker.coordinators.transactions.state_manager")

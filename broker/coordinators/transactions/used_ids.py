@@ -16,7 +16,7 @@ from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.znodes.notifications import PRODUCER_ID_BLOCK_SIZE, ProducerIdsExhaustedError
 from odradek.controller.zk.znodes.payloads import PayloadError
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
 from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.coordinators.transactions.used_ids")

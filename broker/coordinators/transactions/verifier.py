@@ -21,8 +21,8 @@ from odradek.network.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnTopic,
     AddPartitionsToTxnTransaction,
 )
+from odradek.reporting.metrics import NULL_METRICS, Metrics
 from odradek.timer.clock import Clock, SystemClock
-from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.worker import Workers
 
 logger = logging.getLogger("broker.coordinators.transactions.verifier")

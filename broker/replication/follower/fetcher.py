@@ -50,8 +50,8 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.replica_tags import LogSummary
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.platform.disk import AWAITED
+from odradek.reporting.metrics import NULL_METRICS, Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.worker import Worker, Workers
 
 logger = logging.getLogger("broker.replication.follower.fetcher")

@@ -13,8 +13,8 @@ from odradek.broker.replication.follower.fetcher import FailedPartitions, Replic
 from odradek.broker.replication.follower.metrics import fetcher_meter
 from odradek.client.java_hash import absolute, string_hash
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.metrics import Metrics
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
+from odradek.reporting.metrics import Metrics
 
 logger = logging.getLogger("broker.replication.follower.fetcher_manager")
 

@@ -24,10 +24,10 @@ from odradek.log.errors import LogError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
+from odradek.platform.traced_lock import TracedLock
+from odradek.reporting.metrics import Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import Metrics
 from odradek.timer.news import News, of_error
-from odradek.timer.traced_lock import TracedLock
 from odradek.timer.worker import Worker
 
 logger = logging.getLogger("broker.replication.follower.followed")

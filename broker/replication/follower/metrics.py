@@ -8,7 +8,7 @@ from odradek.broker.cluster.metadata_cache import Node
 from odradek.broker.monitoring.gauge_family import NO_VALUE
 from odradek.broker.replication.follower.fetch_states import PartitionFetchState
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.metrics import Meter, Metrics
+from odradek.reporting.metrics import Meter, Metrics
 
 _GROUP = "kafka.server"
 _TAGS = ("clientId", "topic", "partition")

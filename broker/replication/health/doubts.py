@@ -33,8 +33,8 @@ from odradek.log.recovery.last_run import (
 )
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.replica_tags import Doubt, History
-from odradek.timer.plurals import counted
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform.traced_lock import TracedLock
+from odradek.reporting.plurals import counted
 
 logger = logging.getLogger("broker.replication.health.doubts")
 

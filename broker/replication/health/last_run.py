@@ -27,8 +27,8 @@ from odradek.log.management.manager import LogManager
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.recovery.last_run import forget_clean_stop, stop_zxid
 from odradek.log.topic_partition import TopicPartition
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import Clock
-from odradek.timer.plurals import counted
 from odradek.timer.worker import Worker
 
 logger = logging.getLogger("broker.replication.health.last_run")

@@ -18,7 +18,7 @@ from odradek.log.config import LogConfig
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
 from odradek.network.protocol.replica_tags import Doubt, Guidance, carried
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 logger = logging.getLogger("broker.replication.health.only_copies")
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.metrics import Metrics
+from odradek.reporting.metrics import Metrics
 
 _GROUP, _TYPE = "kafka.cluster", "Partition"
 

@@ -15,8 +15,8 @@ from odradek.log.directory.log_dir import LogDir
 from odradek.log.directory.watch import DiskWatch
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.server.socket_server import SocketServer
-from odradek.timer.metrics import Metrics
-from odradek.timer.plurals import counted
+from odradek.reporting.metrics import Metrics
+from odradek.reporting.plurals import counted
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.replication.health.stalls")

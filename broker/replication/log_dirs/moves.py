@@ -26,8 +26,8 @@ from odradek.log.management.manager import LogManager
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 from odradek.platform.files import long_path
+from odradek.reporting.metrics import Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import Metrics
 from odradek.timer.worker import Worker, Workers
 
 logger = logging.getLogger("broker.replication.log_dirs.moves")

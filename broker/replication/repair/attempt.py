@@ -34,7 +34,7 @@ from odradek.log.partition.damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import LOG_OVERHEAD, RecordBatch
 from odradek.log.segments.file_records import parse_batch
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 logger = logging.getLogger("broker.replication.repair.attempt")
 

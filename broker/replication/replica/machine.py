@@ -36,7 +36,7 @@ from odradek.log.partition.local.changes import UNWATCHED, Changes
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.network.protocol.replica_tags import Doubt, History
 from odradek.platform.disk import watched
-from odradek.timer.sharing import shared
+from odradek.platform.interning import interned
 
 logger = logging.getLogger("broker.replication.replica.machine")
 
@@ -292,13 +292,13 @@ class Replica:
         self.acknowledged = Acknowledged()
         self.only_copy = OnlyCopy.UNAFFECTED
         """This is set under the state change lock, and decides whether the replica takes a role at all."""
-        self._set(shared(ReplicaState()))
+        self._set(interned(ReplicaState()))
 
     def take(self, event: Event) -> ReplicaState:
         """Apply an event to the replica's state, and return the new state."""
         with _CHANGING:
             before, took_writes = self.state, self.takes_writes
-            self._set(state := shared(transition(before, event)))
+            self._set(state := interned(transition(before, event)))
             is_seen = type(event) not in _UNSEEN or self.takes_writes != took_writes
         if state != before and is_seen:
             self._changes.announce()

@@ -21,8 +21,8 @@ from odradek.broker.share_partitions.dead_letters.records import DeadLetterBatch
 from odradek.broker.share_partitions.dead_letters.topics import DeadLetterTopic, DeadLetterTopics
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
+from odradek.reporting.metrics import Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import Metrics
 from odradek.timer.news import News
 from odradek.timer.scheduler import Scheduler
 

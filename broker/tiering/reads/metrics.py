@@ -8,8 +8,8 @@ from collections.abc import Callable
 from typing import Final
 
 from odradek.broker.replication.metrics import ReplicaMetrics
+from odradek.reporting.metrics import Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import Metrics
 
 _BYTES, _REQUESTS, _ERRORS = (f"RemoteFetch{name}PerSec" for name in ("Bytes", "Requests", "Errors"))
 _READ_BACK: Final = "RemoteReadBackBytesPerSec"

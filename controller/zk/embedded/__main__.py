@@ -18,9 +18,9 @@ from odradek.controller.zk.embedded.state.sessions import Sessions, first_sessio
 from odradek.controller.zk.embedded.storage.frames import StoreError
 from odradek.controller.zk.embedded.storage.store import LOG_BYTES, FileStore
 from odradek.platform import deny_others
+from odradek.platform.chance import Chance, SystemChance
 from odradek.platform.processes import on_stop_signal
 from odradek.platform.sockets import run_loop
-from odradek.timer.chance import Chance, SystemChance
 from odradek.timer.clock import Clock, SystemClock
 
 NOTE = (

@@ -30,8 +30,8 @@ from odradek.controller.zk.kazoo.handlers import Change
 from odradek.controller.zk.kazoo.outages import ServerNews
 from odradek.controller.zk.kazoo.watches import Watches, WatchKind
 from odradek.controller.zk.ops import Code
+from odradek.platform.chance import SystemChance
 from odradek.timer.backoff import Backoff
-from odradek.timer.chance import SystemChance
 from odradek.timer.executor import ThreadExecutor
 
 Address = tuple[str, str, int]

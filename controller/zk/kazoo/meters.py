@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from odradek.timer.metrics import NULL_METRICS, Metrics
+from odradek.reporting.metrics import NULL_METRICS, Metrics
 
 _GROUP, _TYPE = "kafka.server", "SessionExpireListener"
 

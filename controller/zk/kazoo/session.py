@@ -34,8 +34,8 @@ from odradek.timer.clock import SystemClock
 from odradek.timer.worker import Worker, Workers
 
 if TYPE_CHECKING:
+    from odradek.reporting.metrics import Histogram, Metrics
     from odradek.timer.clock import Clock
-    from odradek.timer.metrics import Histogram, Metrics
 
 logger = logging.getLogger("controller.zk.kazoo.session")
 

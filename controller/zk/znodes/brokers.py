@@ -18,7 +18,7 @@ from odradek.controller.zk.znodes.payloads import (
 )
 from odradek.controller.zk.znodes.registrations import registration_write
 from odradek.network.protocol import uuids
-from odradek.timer.chance import Chance, random_uuid
+from odradek.platform.chance import Chance, random_uuid
 
 logger = logging.getLogger("controller.zk.znodes.brokers")
 

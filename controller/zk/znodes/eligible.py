@@ -18,7 +18,7 @@ from odradek.controller.zk.znodes.payloads import (
     parse_object,
 )
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.sharing import shared
+from odradek.platform.interning import interned
 
 
 def eligibility_path(partition: TopicPartition) -> str:
@@ -35,7 +35,7 @@ def once_written(state: PartitionState) -> PartitionState:
     if eligibility.is_stored == eligibility.is_empty:
         eligibility = replace(eligibility, is_stored=not eligibility.is_empty)
     content = state.leader, state.leader_epoch, state.isr, state.controller_epoch, state.recovery_state
-    return shared(PartitionState(*content, state.partition_epoch + 1, eligibility))
+    return interned(PartitionState(*content, state.partition_epoch + 1, eligibility))
 
 
 def state_write(partition: TopicPartition, state: PartitionState) -> SetData | Multi:

@@ -16,7 +16,7 @@ from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.access import ZnodeAccess
 from odradek.controller.zk.znodes.payloads import encode_object, parse_object
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 logger = logging.getLogger("controller.zk.znodes.log_starts")
 

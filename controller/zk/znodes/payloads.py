@@ -17,7 +17,7 @@ from typing import Any
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.inputs.json_text import parse_json
 from odradek.network.protocol import uuids
-from odradek.timer.sharing import shared
+from odradek.platform.interning import interned
 
 NO_LEADER = -1
 LEADER_DURING_DELETE = -2
@@ -298,7 +298,7 @@ def decode_topic(name: str, data: bytes | None) -> TopicZnode:
     adding = _lists(value.get("adding_replicas"), what)
     removing = _lists(value.get("removing_replicas"), what)
     assignment = {
-        partition: shared(ReplicaAssignment(replicas, adding.get(partition, ()), removing.get(partition, ())))
+        partition: interned(ReplicaAssignment(replicas, adding.get(partition, ()), removing.get(partition, ())))
         for partition, replicas in _lists(value.get("partitions"), what).items()
     }
     return TopicZnode(topic_id, assignment)

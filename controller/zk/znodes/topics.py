@@ -26,7 +26,7 @@ from odradek.controller.zk.znodes.payloads import (
     encode_topic,
 )
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.sharing import shared
+from odradek.platform.interning import interned
 
 logger = logging.getLogger("controller.zk.znodes.topics")
 
@@ -120,7 +120,7 @@ class TopicZnodes(ZnodeAccess):
         for partition, item in zip(parents, self.read_all([eligibility_path(each) for each in parents]), strict=True):
             if item is not None:
                 state, zxid = states[partition]
-                states[partition] = shared(replace(state, eligibility=decode_eligibility(item[0], state))), zxid
+                states[partition] = interned(replace(state, eligibility=decode_eligibility(item[0], state))), zxid
         return states
 
     def create_partition_states(

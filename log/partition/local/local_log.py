@@ -37,12 +37,12 @@ from odradek.log.segments.txn_index import AbortedTxn
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import watched
 from odradek.platform.files import HeldError, remove_tree, waiting_at_most
-from odradek.timer.metrics import NULL_METRICS, Metrics
+from odradek.platform.traced_lock import TracedLock
+from odradek.reporting.metrics import NULL_METRICS, Metrics
 from odradek.timer.news import News
-from odradek.timer.traced_lock import TracedLock
 
 if TYPE_CHECKING:
-    from odradek.timer.chance import Chance
+    from odradek.platform.chance import Chance
     from odradek.timer.clock import Clock
     from odradek.timer.scheduler import Scheduler
 

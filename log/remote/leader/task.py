@@ -26,8 +26,8 @@ from odradek.log.remote.reader import Reader
 from odradek.log.remote.remote_logs import RemoteLog
 from odradek.log.remote.store.interface import StoreError
 from odradek.log.remote.upload import Upload
+from odradek.platform.chance import Chance
 from odradek.timer.backoff import Backoff
-from odradek.timer.chance import Chance
 
 logger = logging.getLogger("log.remote.leader.task")
 

@@ -20,7 +20,7 @@ from odradek.log.remote.manifest import UNCLAIMED, Manifest
 from odradek.log.remote.manifest_format import Loaded, load, save
 from odradek.log.remote.remote_logs import RemoteLog
 from odradek.log.remote.store.interface import Damaged, StoreError
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
 
 EPOCH_MARGIN = 1_000
 """How far a leader epoch that has gone back is raised past the store's. Others may have been used above that."""

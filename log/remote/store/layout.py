@@ -17,7 +17,7 @@ from typing import NamedTuple
 from urllib.parse import quote, unquote
 
 from odradek.log.remote.store.interface import Store
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
 
 MANIFESTS, INTENTS, PRESENCE = "manifests", "intents", "presence"
 PAGE, DISPLACED = "page", "displaced"

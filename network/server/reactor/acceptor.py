@@ -23,8 +23,8 @@ from odradek.timer.news import News
 if TYPE_CHECKING:
     from odradek.network.server.config import ListenerConfig
     from odradek.network.server.reactor.processor import Processor
+    from odradek.reporting.metrics import Meter
     from odradek.timer.clock import Clock
-    from odradek.timer.metrics import Meter
 
 logger = logging.getLogger("network.server.reactor.acceptor")
 

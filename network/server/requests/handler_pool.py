@@ -13,7 +13,7 @@ from odradek.platform.disk import Block, awaited
 from odradek.timer.executor import Spares
 
 if TYPE_CHECKING:
-    from odradek.timer.metrics import Meter
+    from odradek.reporting.metrics import Meter
 
 logger = logging.getLogger("network.server.requests.handler_pool")
 

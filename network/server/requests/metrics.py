@@ -16,7 +16,7 @@ from odradek.network.protocol.errors import ErrorCode
 
 if TYPE_CHECKING:
     from odradek.network.server.requests.request import Request
-    from odradek.timer.metrics import Histogram, Metrics
+    from odradek.reporting.metrics import Histogram, Metrics
 
 
 RequestLog = Callable[[], "Callable[[Request, int], None] | None"]

@@ -29,7 +29,7 @@ from odradek.client.admin.acls import (
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
 from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 F = TypeVar("F", bound=Callable[..., Any])
 

@@ -23,8 +23,8 @@ from odradek.cluster_file.grammar import json_schema
 from odradek.cluster_file.model import Declaration
 from odradek.cluster_file.reading import read_files
 from odradek.cluster_file.rollout import Rollout, prepare
+from odradek.reporting.plurals import counted
 from odradek.schemas.errors import SchemaError
-from odradek.timer.plurals import counted
 
 DRIFT_EXIT_CODE = 3
 

@@ -17,8 +17,8 @@ from odradek.cluster_file.model import SubjectSpec
 from odradek.cluster_file.schema_export import read_registry, schema_text
 from odradek.cluster_file.writing import to_text
 from odradek.log.files.checkpoint import replace_file
+from odradek.reporting.plurals import counted
 from odradek.schemas.errors import SchemaError
-from odradek.timer.plurals import counted
 
 
 @click.command("export")

@@ -21,13 +21,13 @@ from odradek.cli.terminal.table import escaped, print_table
 from odradek.client.admin.election_waits import waits
 from odradek.client.errors import CommandError
 from odradek.client.placement.space import WARNING_PERCENT
-from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.replica_tags import History
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import SystemClock
-from odradek.timer.plurals import counted
+from odradek.timer.polling import wait_until
 
 UNKNOWN = 3
 _LOOK_MS = 500

@@ -10,11 +10,11 @@ from odradek.cli.terminal.table import print_table
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
 from odradek.controller.feature_levels import FEATURES, KAFKA4, lacking_message
-from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from odradek.network.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from odradek.timer.clock import SystemClock
+from odradek.timer.polling import wait_until
 
 _NO_WAY_BACK = (
     "cannot be disabled again. Apache Kafka 3.9 and Odradek releases without it refuse to start in a cluster "

@@ -35,7 +35,7 @@ from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsR
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.protocol.replica_tags import MARK, History, OutsideReplica
 from odradek.network.socket_wrappers import ConnectionFailed
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 _TIMEOUT_MS = 5_000
 # Topics of one DescribeConfigs, partitions of one ListOffsets: so that no request gets too large.

@@ -13,8 +13,8 @@ from odradek.cli.terminal.table import escaped
 from odradek.client.errors import CommandError
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.znodes.restore_mark import try_mark
-from odradek.dev.polling import wait_until
 from odradek.timer.clock import SystemClock
+from odradek.timer.polling import wait_until
 
 
 def mark_restored(connect: str | None, directory: Path | None, config_file: Path | None, wait_ms: int | None) -> None:

@@ -16,7 +16,7 @@ import click
 from odradek.cli.connection.client import cluster, servers_option
 from odradek.cli.terminal.option_types import Milliseconds
 from odradek.client.placement.machines import ask_machines
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 GRACE_S = "60"
 """For a controlled shutdown; the same as `stop_grace_period` of the compose files."""

@@ -8,10 +8,10 @@ import click
 
 from odradek.cli.connection.client import bootstrap_option, command_security
 from odradek.cli.terminal.option_types import Milliseconds
-from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import SystemClock
+from odradek.timer.polling import wait_until
 
 
 @click.command()

@@ -18,8 +18,8 @@ from pathlib import Path
 from odradek.cli.cluster.health import Finding, Severity
 from odradek.client.errors import CommandError
 from odradek.network.addresses import ipv4_first
+from odradek.reporting.plurals import counted
 from odradek.timer.executor import ThreadExecutor
-from odradek.timer.plurals import counted
 
 _TIMEOUT_S = 5
 _MAX_RESPONSE_BYTES = 4096

@@ -21,8 +21,8 @@ from odradek.controller.zk.kazoo.session import KazooSession, split_connect_stri
 from odradek.controller.zk.session import ConnectTimeoutError, ZkError
 from odradek.controller.zk.znodes.access import ControllerMovedError
 from odradek.controller.zk.znodes.payloads import PayloadError
-from odradek.dev.zookeeper.embedded import SocketZooKeeper
 from odradek.platform import IS_WINDOWS
+from odradek.processes.socket_zookeeper import SocketZooKeeper
 
 FAILURES = (ConfigError, ConnectTimeoutError, ControllerMovedError, PayloadError, ValueError, ZkError)
 """What `connected` and the requests of its client raise, besides `CommandError`."""

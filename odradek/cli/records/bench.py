@@ -15,8 +15,8 @@ from odradek.cli.terminal.option_types import Milliseconds, Seconds
 from odradek.cli.terminal.output import document, line
 from odradek.client.errors import CommandError
 from odradek.network.client.connection_pool import CONNECTIONS_PER_BROKER
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import SystemClock
-from odradek.timer.plurals import counted
 
 _PRODUCER = {
     "acks": "all",

@@ -20,8 +20,8 @@ from odradek.client.producer import ProduceError, Producer, ProducerSettings
 from odradek.log.records.compression.codecs import codec_named
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import Clock
-from odradek.timer.plurals import counted
 
 MB = 1024 * 1024
 _ALPHABET = bytes(range(65, 91))

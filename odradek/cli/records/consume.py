@@ -30,8 +30,8 @@ from odradek.client.errors import CommandError
 from odradek.client.offsets import LATEST
 from odradek.log.records.record import Record
 from odradek.network.inputs.json_text import as_written
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import SystemClock
-from odradek.timer.plurals import counted
 
 _AFTER_SIGNAL_MS = 1_000
 """How long the command still waits for the reader of its output."""

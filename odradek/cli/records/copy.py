@@ -27,8 +27,8 @@ from odradek.client.errors import CommandError
 from odradek.log.records.compression.codecs import codec_named
 from odradek.log.records.record import Record
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import Clock, SystemClock
-from odradek.timer.plurals import counted
 
 _QUIET_MS = 2_000
 """A shorter copy writes no lines of progress to a file or pipe."""

@@ -28,8 +28,8 @@ from odradek.cli.terminal.signals import Interrupts
 from odradek.client.errors import CommandError
 from odradek.client.times import timestamp_ms
 from odradek.log.records.compression.codecs import codec_named
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import SystemClock
-from odradek.timer.plurals import counted
 
 _SIGNAL_CHECK_MS = 100
 _T = TypeVar("_T")

@@ -22,7 +22,7 @@ from odradek.network.inputs.limits import LimitError, load_json
 from odradek.network.inputs.text_files import marked_encoding, may_become_mark
 from odradek.platform.pipe_rounds import begin_round
 from odradek.platform.streams import wait_for_input
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 MAX_LINE_BYTES = 64 * 1024 * 1024
 _READ_BYTES = 256 * 1024

@@ -19,8 +19,8 @@ from odradek.log.records.record import record_bytes
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
-from odradek.timer.chance import SystemChance
-from odradek.timer.plurals import counted
+from odradek.platform.chance import SystemChance
+from odradek.reporting.plurals import counted
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 MAX_BATCH_BYTES = 512 * 1024

@@ -32,8 +32,8 @@ from odradek.log.remote.reader import Reader
 from odradek.log.remote.store.interface import Store
 from odradek.log.remote.store.layout import PRESENCE, Place, clusters, id_text
 from odradek.log.remote.store.opening import SETTING, location_of
-from odradek.timer.chance import SystemChance
-from odradek.timer.plurals import counted
+from odradek.platform.chance import SystemChance
+from odradek.reporting.plurals import counted
 
 _T = TypeVar("_T")
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)

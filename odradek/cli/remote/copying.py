@@ -27,7 +27,7 @@ from odradek.log.remote.store.interface import Damaged, NotFound, Store
 from odradek.log.remote.store.layout import Place
 from odradek.log.remote.upload import Upload
 from odradek.log.segments.txn_index import AbortedTxn
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
 from odradek.timer.clock import Clock
 
 _EPOCH = 0

@@ -18,9 +18,9 @@ from odradek.log.remote.rebuilding import Rebuild, plan_rebuild
 from odradek.log.remote.store import layout
 from odradek.log.remote.store.interface import Conflict, Store, is_name
 from odradek.log.remote.store.layout import INTENTS, Place, id_text
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import SystemClock
-from odradek.timer.plurals import counted
 
 _ATTEMPTS = 10
 

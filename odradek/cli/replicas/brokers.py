@@ -24,7 +24,7 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
 from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest
 from odradek.network.protocol.replica_tags import MARK
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 # Topics may be created on a broker while it is drained, so it is looked at again; not without end.
 _ROUNDS = 10

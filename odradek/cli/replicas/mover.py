@@ -14,8 +14,8 @@ from odradek.client.placement.replicas import Ongoing, Replicas, ongoing, replic
 from odradek.client.placement.space import Copies, FileSystem, Space, copies_of, endangered, read_space, shortage
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import pause
-from odradek.timer.plurals import counted
 
 AT_ONCE = 50
 """The partitions that move at a time, unless the user chooses."""

@@ -34,11 +34,11 @@ from odradek.client.placement.machines import ask_machines, brokers_for_plan
 from odradek.client.placement.replicas import Ongoing, Replicas, ongoing, visible_placements
 from odradek.client.placement.replicas import placements as read_placements
 from odradek.client.placement.space import copies_of, read_space, shortage
-from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import SystemClock
-from odradek.timer.plurals import counted
+from odradek.timer.polling import wait_until
 
 STALLED_MS = 600_000
 DIRECTORIES_MS = 3_600_000

@@ -16,12 +16,12 @@ from odradek.client.admin.configs import alter_configs, describe_configs
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.placement.replicas import Ongoing
-from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.timer.clock import SystemClock
+from odradek.timer.polling import wait_until
 
 LEADER_RATE, FOLLOWER_RATE = "leader.replication.throttled.rate", "follower.replication.throttled.rate"
 LEADER_REPLICAS, FOLLOWER_REPLICAS = "leader.replication.throttled.replicas", "follower.replication.throttled.replicas"

@@ -10,7 +10,6 @@ from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.placement.replicas import SETTLE_MS, TIMEOUT_MS, Replicas, ongoing, replicas_of
 from odradek.client.refusals import check_code
-from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
@@ -20,8 +19,9 @@ from odradek.network.protocol.messages.alter_partition_reassignments import (
     ReassignableTopic,
 )
 from odradek.network.socket_wrappers import ConnectionFailed
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import Clock
-from odradek.timer.plurals import counted
+from odradek.timer.polling import wait_until
 
 _POLL_MS = 500
 

@@ -23,13 +23,13 @@ from odradek.cli.schemas.registry_options import (
 from odradek.cli.terminal.output import document, line, note, output_option, rows, say, warn
 from odradek.cli.terminal.table import escaped
 from odradek.client.errors import CommandError
+from odradek.reporting.plurals import counted
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry.admin import INVALID_SCHEMA, LATEST, Json, RefusedError, RegistryAdmin
 from odradek.schemas.registry.client import AVRO, JSON, PROTOBUF
 from odradek.schemas.registry.copying import Report, carry_out, plan_copy
 from odradek.schemas.registry.subjects import subject_and_version
 from odradek.schemas.registry.text import differences, readable, reference_lines
-from odradek.timer.plurals import counted
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 

@@ -20,7 +20,6 @@ from odradek.cli.servers.server import LOG_LEVELS
 from odradek.cli.terminal.option_types import Milliseconds
 from odradek.cli.terminal.output import warn
 from odradek.client.errors import CommandError
-from odradek.dev.children.child import free_ports, is_listening
 from odradek.dev.children.stop_request import StopRequest
 from odradek.dev.cluster.brokers import HOST, KAFKAS_SHARE_GROUPS, QUICK_RESTARTS, READY_TIMEOUT_MS
 from odradek.dev.cluster.console_sockets import FIRST_PORT, bind_consoles
@@ -33,12 +32,13 @@ from odradek.dev.control.steering import Steering
 from odradek.dev.discovery.channel import publish
 from odradek.dev.discovery.detach import READY, DetachedOutput, start_detached
 from odradek.dev.discovery.running import TEMPORARY_PREFIX, RunningCluster, is_asked_to_stop, noted, running_clusters
+from odradek.dev.ports import free_ports, is_listening
 from odradek.dev.supervisor import DEFAULT, JAVA, PLAINTEXT, PROTOCOLS, SECURE, Plan, Supervisor
 from odradek.network.inputs.directories import checked_option
 from odradek.platform.compiled import slower_notice
 from odradek.platform.files import temporary_directory
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import SystemClock
-from odradek.timer.plurals import counted
 
 TOKEN = "ODRADEK_CONTROL_TOKEN"
 _LOOK_MS = 500

@@ -12,7 +12,7 @@ from odradek.cli.terminal.output import output_option, rows, say
 from odradek.client.errors import CommandError
 from odradek.dev.discovery.channel import ask_supervisor
 from odradek.dev.faults.rules import RuleFile
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 
 @click.group("faults")

@@ -11,11 +11,11 @@ from odradek.cli.terminal.option_types import Milliseconds
 from odradek.cli.terminal.output import note, output_option, rows, say
 from odradek.cli.terminal.table import escaped
 from odradek.client.errors import CommandError
-from odradek.dev.children.child import is_listening
 from odradek.dev.cluster.brokers import HOST
 from odradek.dev.discovery.log_tail import LogTail
 from odradek.dev.discovery.registry_note import RegistryNote, registry_log
 from odradek.dev.discovery.running import RunningCluster, failure_log, log_file, running_clusters, stop_cluster
+from odradek.dev.ports import is_listening
 from odradek.timer.clock import SystemClock, pause
 
 _FOLLOW_MS = 200

@@ -52,7 +52,7 @@ def command(host: str, port: int, data_dir: Path | None, in_memory: bool, java: 
 
 
 def _become_java(host: str, port: int, data_dir: Path | None) -> None:
-    from odradek.dev.children.child import free_ports, is_listening
+    from odradek.dev.ports import free_ports, is_listening
     from odradek.dev.zookeeper.apache import become_java
 
     if port and is_listening(host, port):

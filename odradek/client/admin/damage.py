@@ -8,7 +8,7 @@ from typing import NamedTuple
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_metadata import ClusterMetadata
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsResponse
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 _SHOWN = 5
 

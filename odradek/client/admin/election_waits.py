@@ -9,7 +9,7 @@ from typing import NamedTuple
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata
 from odradek.network.protocol.replica_tags import Standing
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 _SHOWN = 5
 

@@ -19,7 +19,7 @@ from dataclasses import dataclass, field, replace
 
 from odradek.client.placement.leader_balance import spread_leaders
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 # A replica weighs this many bytes more than it has, so that empty ones are spread as well.
 _EMPTY_REPLICA_BYTES = 1

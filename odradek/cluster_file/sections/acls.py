@@ -24,7 +24,7 @@ from odradek.cluster_file.edits import Drift, Edit, Findings, Objection, Phase, 
 from odradek.cluster_file.model import Declaration
 from odradek.cluster_file.sections.users import login_name
 from odradek.network.server.connections.connection_info import java_host
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 _FIRST = "with allow.everyone.if.no.acl.found, the resource's first ACL locks out all others"
 _LAST = "; with allow.everyone.if.no.acl.found, the resource is then open to all"

@@ -14,7 +14,7 @@ from odradek.network.inputs.text_files import SLASHES
 from odradek.network.sasl.jaas import JaasError, format_module
 from odradek.network.sasl.java_options import JaasFile
 from odradek.network.sasl.nonces import new_nonce
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 _DEFAULT_USER = "user"
 _MECHANISMS = "sasl.enabled.mechanisms"

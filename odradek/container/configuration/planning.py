@@ -22,8 +22,8 @@ from odradek.container.configuration import (
 )
 from odradek.container.layout import Layout
 from odradek.container.plan import Plan, RefusedError
-from odradek.dev.private_files import write_private
 from odradek.log.files.properties_text import format_properties
+from odradek.platform.private_files import write_private
 
 _STEPS: tuple[Callable[[Plan], None], ...] = (
     variables.drop_service_links,

@@ -14,7 +14,7 @@ from odradek.log.directory.files import EMBEDDED_ZOOKEEPER, LOST_AND_FOUND
 from odradek.log.directory.life_note import NOTE_FILE
 from odradek.log.files.meta_properties import META_PROPERTIES
 from odradek.network.inputs.directories import check_setting
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 OWN = "/var/lib/odradek/data"
 _WURSTMEISTER = "/kafka"

@@ -19,7 +19,7 @@ from odradek.copying.backup.runs import RECORDS, SavedRun
 from odradek.log.records.batch import Buffer
 from odradek.log.records.checksum import crc32c
 from odradek.log.remote.store.interface import Conflict, Damaged, NotFound, Store, StoreError
-from odradek.timer.chance import Chance
+from odradek.platform.chance import Chance
 from odradek.timer.clock import Clock, pause
 from odradek.timer.worker import Worker
 

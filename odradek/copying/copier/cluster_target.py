@@ -23,8 +23,8 @@ from odradek.network.protocol.messages import delete_records
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.socket_wrappers import AuthenticationFailed
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import Clock, pause
-from odradek.timer.plurals import counted
 
 _CURE = "delete it there, or leave it out"
 _HAS_RECORDS = f"it has other records on the target; {_CURE}"

@@ -12,8 +12,8 @@ from odradek.copying.acls import acls_for
 from odradek.copying.subjects import Subjects, import_subjects, read_subjects
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.reporting.plurals import counted
 from odradek.schemas.registry.admin import RegistryAdmin
-from odradek.timer.plurals import counted
 
 
 @dataclass

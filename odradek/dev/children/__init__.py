@@ -1,1 +1,1 @@
-"""Child processes: how they are started, restarted and stopped, and how they end with their parent."""
+"""The servers of a local cluster as child processes, which are forked from a template where that is possible."""

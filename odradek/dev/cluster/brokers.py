@@ -12,14 +12,17 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.broker.monitoring.http.inherited import LISTENER_FD
 from odradek.client.errors import CommandError
-from odradek.dev.children.child import ODRADEK, LoggedServer, ManagedProcess, is_listening
-from odradek.dev.polling import wait_until
-from odradek.dev.private_files import write_private
+from odradek.dev.children.server import LoggedServer
+from odradek.dev.ports import is_listening
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.platform import IS_WINDOWS
+from odradek.platform.children.child import ManagedProcess
+from odradek.platform.children.program import ODRADEK
+from odradek.platform.private_files import write_private
 from odradek.platform.processes import SIGCONT, SIGSTOP, Channel
 from odradek.timer.clock import Clock
+from odradek.timer.polling import wait_until
 
 if TYPE_CHECKING:
     from odradek.dev.cluster.container_listener import ContainerListeners

@@ -10,10 +10,10 @@ from odradek.client.offsets import LATEST
 from odradek.client.refusals import check_code
 from odradek.dev.cluster.brokers import DevCluster
 from odradek.dev.cluster.topics import client_of
-from odradek.dev.polling import wait_until
 from odradek.log.deletion.retention import delete_old_segments
 from odradek.network.protocol.messages import delete_records
 from odradek.timer.clock import Clock
+from odradek.timer.polling import wait_until
 
 if TYPE_CHECKING:
     from odradek.log.management.manager import LogManager

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from odradek.client.errors import CommandError
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 
 DOCKER = "docker"
 _LOOPBACK = "127.0.0.1"

@@ -17,17 +17,19 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from odradek.client.errors import CommandError, MissingPrerequisiteError
-from odradek.dev.children.child import ODRADEK, LoggedServer, ManagedProcess
-from odradek.dev.children.restarts import Restarts
+from odradek.dev.children.server import LoggedServer
 from odradek.dev.cluster.brokers import HOST
 from odradek.dev.discovery.log_tail import LogTail
 from odradek.dev.discovery.registry_note import DOWN, IDLE, RUNNING, RegistryNote, registry_directory, registry_log
-from odradek.dev.polling import wait_until
-from odradek.dev.private_files import write_private
 from odradek.log.files.properties_text import format_properties
 from odradek.network.addresses import create_server
 from odradek.platform import IS_WINDOWS, left_out, needs_extra
+from odradek.platform.children.child import ManagedProcess
+from odradek.platform.children.program import ODRADEK
+from odradek.platform.children.restarts import Restarts
+from odradek.platform.private_files import write_private
 from odradek.timer.clock import Clock
+from odradek.timer.polling import wait_until
 
 if TYPE_CHECKING:
     from odradek.dev.cluster.container_listener import ContainerListeners

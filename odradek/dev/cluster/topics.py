@@ -12,12 +12,12 @@ from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
 from odradek.controller.topic_names import topic_name_fault
 from odradek.dev.cluster.brokers import DevCluster
-from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.timer.clock import Clock
+from odradek.timer.polling import wait_until
 
 _TIMEOUT_MS = 30_000
 _LOOK_MS = 10

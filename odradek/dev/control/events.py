@@ -14,7 +14,6 @@ from odradek.client.refusals import check_code
 from odradek.client.transaction import Transaction, TransactionError
 from odradek.dev.cluster.brokers import DevCluster
 from odradek.dev.cluster.topics import client_of
-from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata
 from odradek.network.protocol.errors import ErrorCode
@@ -26,6 +25,7 @@ from odradek.network.protocol.messages.leave_group import LeaveGroupRequest, Mem
 from odradek.network.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from odradek.network.protocol.replica_tags import MARK
 from odradek.timer.clock import Clock
+from odradek.timer.polling import wait_until
 
 _TIMEOUT_MS = 30_000
 _LOOK_MS = 10

@@ -16,7 +16,6 @@ from odradek.dev.cluster.registry import DevRegistry
 from odradek.dev.cluster.topics import delete_topics
 from odradek.dev.cluster.users import initial_acls, registry_denials
 from odradek.dev.control.events import remove_members
-from odradek.dev.polling import wait_until
 from odradek.dev.security.settings import DevSecurity
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode
@@ -26,6 +25,7 @@ from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
 from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from odradek.timer.clock import Clock
+from odradek.timer.polling import wait_until
 
 _TIMEOUT_MS = 30_000
 _LOOK_MS = 10

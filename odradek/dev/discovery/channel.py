@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from odradek.client.errors import CommandError
-from odradek.dev.private_files import write_private
+from odradek.platform.private_files import write_private
 
 _FILE = "control.json"
 

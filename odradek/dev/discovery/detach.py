@@ -8,8 +8,8 @@ import sys
 from collections.abc import Sequence
 
 from odradek.client.errors import CommandError
-from odradek.dev.children.child import ODRADEK
 from odradek.dev.discovery.running import close_log, log_file, notes_directory
+from odradek.platform.children.program import ODRADEK
 from odradek.platform.files import OPENER
 from odradek.platform.processes import start_program
 

@@ -10,8 +10,8 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from odradek.dev.discovery.running import RunningCluster
-from odradek.dev.private_files import write_private
 from odradek.network.inputs.text_files import read_text
+from odradek.platform.private_files import write_private
 
 IDLE, RUNNING, DOWN = "idle", "running", "down"
 

@@ -16,9 +16,9 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from odradek.dev.polling import wait_until
 from odradek.platform.files import OPENER, discard_tree, fs, locks
 from odradek.timer.clock import Clock
+from odradek.timer.polling import wait_until
 
 TEMPORARY_PREFIX = "odradek-dev-"
 _MAX_BYTES = 65_536

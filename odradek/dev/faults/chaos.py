@@ -14,8 +14,8 @@ from typing import Any, Final, NamedTuple
 
 from odradek.dev.faults.kinds import BY_EVENT, DEFAULT, DELIVERY_FAILED, FAMILIES, Family, Kind, is_all_spared, names_in
 from odradek.dev.faults.rules import CHAOS, DRAWN, UNUSED, RuleFile
+from odradek.platform.chance import SeededChance
 from odradek.platform.files import fs
-from odradek.timer.chance import SeededChance
 
 logger = logging.getLogger("dev.faults.chaos")
 

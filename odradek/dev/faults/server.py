@@ -25,7 +25,6 @@ from odradek.dev.faults.gate import Gate
 from odradek.dev.faults.moves import Moves
 from odradek.dev.faults.rules import RuleFile
 from odradek.dev.faults.streams import Streams
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.server.requests.inline import InlineRule
@@ -33,6 +32,7 @@ from odradek.network.server.requests.request import Request
 from odradek.network.server.socket_server import SocketServer
 from odradek.platform.processes import open_channel
 from odradek.timer.clock import Clock, UnfrozenClock
+from odradek.timer.polling import wait_until
 from odradek.timer.worker import Worker
 
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from odradek.dev.private_files import write_private
+from odradek.platform.private_files import write_private
 
 AUTHORITY_DAYS = 3650
 BROKER_DAYS = 365

@@ -6,10 +6,10 @@ import json
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from odradek.dev.private_files import write_private
 from odradek.log.files.properties_text import format_properties
 from odradek.network.client.mechanisms import LOGIN_MODULES
 from odradek.network.sasl.jaas import format_module
+from odradek.platform.private_files import write_private
 
 
 def login_module(mechanism: str, **options: str) -> str:

@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 from odradek.client.errors import MissingPrerequisiteError
-from odradek.dev.private_files import write_private
 from odradek.dev.security.client_access import ClientAccess, ClientFiles, login_module
 from odradek.log.files.properties_text import format_properties, parse_properties
 from odradek.network.client.security import client_security
 from odradek.network.sasl.nonces import new_nonce
 from odradek.platform import needs_extra
+from odradek.platform.private_files import write_private
 
 if TYPE_CHECKING:
     from odradek.network.socket_wrappers import SocketWrapper

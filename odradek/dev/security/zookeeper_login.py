@@ -6,9 +6,9 @@ import os
 from pathlib import Path
 
 from odradek.controller.zk.embedded.connection import PASSWORD_VARIABLE
-from odradek.dev.private_files import write_private
 from odradek.network.sasl.jaas import format_module
 from odradek.network.sasl.nonces import new_nonce
+from odradek.platform.private_files import write_private
 
 _MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule"
 SERVER_OPTIONS = (

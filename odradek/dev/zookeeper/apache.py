@@ -15,12 +15,14 @@ from pathlib import Path
 from typing import NoReturn, Protocol
 
 from odradek.client.errors import CommandError, MissingPrerequisiteError
-from odradek.dev.children import parent
-from odradek.dev.children.child import ODRADEK, LoggedServer, ManagedProcess
-from odradek.dev.polling import wait_until
+from odradek.dev.children.server import LoggedServer
 from odradek.dev.zookeeper import java_attendant
 from odradek.platform import IS_WINDOWS, left_out
+from odradek.platform.children import parent
+from odradek.platform.children.child import ManagedProcess
+from odradek.platform.children.program import ODRADEK
 from odradek.timer.clock import Clock
+from odradek.timer.polling import wait_until
 
 MAIN_CLASS = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 _NEEDED = ("zookeeper-", "zookeeper-jute-", "slf4j-api-", "metrics-core-", "netty-")

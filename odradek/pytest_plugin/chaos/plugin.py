@@ -17,8 +17,8 @@ from odradek.pytest_plugin.chaos.bodies import Bodies
 from odradek.pytest_plugin.chaos.planned import PlannedSession
 from odradek.pytest_plugin.chaos.search import Hit, Rerun, Search, Verdict, hits_of, next_session
 from odradek.pytest_plugin.chaos.sessions import Sessions, without_stderr
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import UnfrozenClock
-from odradek.timer.plurals import counted
 
 _NO_CLUSTER: Final = (
     "chaos reached no cluster, so this run shows nothing. It needs the fixtures, odradek.Cluster or "

@@ -10,7 +10,7 @@ from typing import Final
 from odradek.dev.faults.kinds import FAMILIES
 from odradek.pytest_plugin.chaos.attempts import Attempt, Fired
 from odradek.pytest_plugin.chaos.search import Search, Verdict, hits_of
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 _WIDTH: Final = 116
 _MAX_EARLIER: Final = 10

@@ -9,13 +9,13 @@ from functools import partial
 from typing import Any
 from weakref import WeakValueDictionary
 
+from odradek.platform.chance import Chance
 from odradek.registry.comparisons import StaleError
 from odradek.registry.errors import Code, RestError
 from odradek.registry.rest.calls import Call
 from odradek.registry.rest.peers import Peers, Relayed
 from odradek.registry.settings import Change
 from odradek.registry.store import NotWriterError, Store
-from odradek.timer.chance import Chance
 
 Prepare = Callable[[], Awaitable[Callable[[], Change]]]
 """Does the slow checks of a request, and returns its final step, which is pure."""

@@ -13,9 +13,9 @@ from datetime import UTC, date, datetime, time, timedelta
 from typing import Any
 
 from odradek.network.inputs.json_text import RoundedFloat
+from odradek.reporting.plurals import counted
 from odradek.schemas.avro.tree import AvroType
 from odradek.schemas.decimals import decimal_text
-from odradek.timer.plurals import counted
 
 MAX_DECIMAL_DIGITS = 2000
 """Conversion between bytes and digits takes quadratic time."""

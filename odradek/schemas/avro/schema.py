@@ -7,13 +7,13 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from odradek.network.inputs.limits import load_json
+from odradek.reporting.plurals import counted
 from odradek.schemas.avro.faults import payload_fault, reason_of
 from odradek.schemas.avro.hazards import has_items_without_bytes, largest_without_bytes
 from odradek.schemas.avro.tree import SCALARS
 from odradek.schemas.avro.values import read_value
 from odradek.schemas.errors import RecordError, UnsupportedSchemaError, missing
 from odradek.schemas.registry.client import Schema
-from odradek.timer.plurals import counted
 
 MAX_VALUES_WITHOUT_BYTES = 1_000
 """Values in one record type that is written as nothing."""

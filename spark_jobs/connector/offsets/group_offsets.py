@@ -14,9 +14,9 @@ from collections.abc import Iterable, Mapping
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.reporting.plurals import counted
 from odradek.spark_jobs.options.read import Partition
 from odradek.timer.clock import Clock
-from odradek.timer.plurals import counted
 
 logger = logging.getLogger("spark_jobs.connector.offsets.group_offsets")
 

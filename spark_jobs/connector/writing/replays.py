@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from odradek.reporting.plurals import counted
 from odradek.spark_jobs.connector.writing.markers import Marker
 from odradek.spark_jobs.connector.writing.tally import Tally, total
-from odradek.timer.plurals import counted
 
 NUMBER_CURE = (
     "Spark does not tell a write in foreachBatch its batch under Spark Connect or in another thread: there, set "

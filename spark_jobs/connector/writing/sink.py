@@ -22,6 +22,7 @@ from pyspark.sql.types import StructType
 from odradek.client.transaction import TransactionError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
+from odradek.platform.chance import SystemChance
 from odradek.spark_jobs.connector.kept_clients import clients
 from odradek.spark_jobs.connector.writing import effectively_once as once
 from odradek.spark_jobs.connector.writing.aborting import abort_earlier_run, abort_write
@@ -40,7 +41,6 @@ from odradek.spark_jobs.spark_versions import DataSourceArrowWriter, DataSourceS
 from odradek.spark_jobs.workers.contact import Contact
 from odradek.spark_jobs.workers.garbage import freeze_imports
 from odradek.spark_jobs.workers.task import task
-from odradek.timer.chance import SystemChance
 from odradek.timer.clock import Clock, SystemClock
 
 Int64s = npt.NDArray[np.int64]

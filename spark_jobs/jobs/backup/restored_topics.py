@@ -24,11 +24,11 @@ from odradek.copying.settings import (
 )
 from odradek.log.records.compression.codecs import Codec
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.reporting.plurals import counted
 from odradek.spark_jobs.jobs.backup.catalog import Topic
 from odradek.spark_jobs.jobs.target_topics import ensure_topics
 from odradek.spark_jobs.options.read import Partition
 from odradek.spark_jobs.options.write import WriteOptions
-from odradek.timer.plurals import counted
 
 # Restored records keep their timestamps, so a broker's retention time could delete old ones within minutes.
 NEW_TOPIC_CONFIGS = {"retention.ms": "-1", "message.timestamp.type": "CreateTime"}

@@ -11,6 +11,7 @@ from odradek.copying.groups import FAILURES, Group, Positions, set_positions
 from odradek.copying.settings import RETENTION_BYTES, UNLIMITED, Extent, apply_settings, for_copy, settings_of
 from odradek.copying.subjects import Subjects
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.reporting.plurals import counted
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.spark_jobs.driver.session import Files, say
@@ -19,7 +20,6 @@ from odradek.spark_jobs.jobs.backup.levels import read_levels
 from odradek.spark_jobs.jobs.backup.restored_topics import restored_settings
 from odradek.spark_jobs.jobs.backup.schemas import Schemas, import_schemas
 from odradek.spark_jobs.jobs.backup.subjects import archived_subjects, around
-from odradek.timer.plurals import counted
 
 _WAY_OUT = "Nothing was restored. To restore the records although they may decode wrongly, add --no-schemas"
 

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NamedTuple
 
 from odradek.copying.settings import POLICY, TOMBSTONE_MS
+from odradek.reporting.plurals import counted
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.connector.offsets.planning import Offsets
 from odradek.spark_jobs.connector.offsets.resolve import earliest, latest
@@ -21,7 +22,6 @@ from odradek.spark_jobs.options.connection import lookup_options
 from odradek.spark_jobs.options.read import ReadOptions
 from odradek.spark_jobs.tables.sql import caching
 from odradek.timer.clock import Clock
-from odradek.timer.plurals import counted
 
 NOTES = f"{STATE}/tombstones"
 # Of `delete.retention.ms`. A check that is not noted only makes the next one come earlier.

@@ -19,6 +19,7 @@ from pyspark.sql import Window
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
+from odradek.reporting.plurals import counted
 from odradek.schemas.errors import RecordError
 from odradek.schemas.identity import Headers
 from odradek.spark_jobs.driver.session import Files, say
@@ -56,7 +57,6 @@ from odradek.spark_jobs.tables.keys.identities import ID, NEWS, IdentityFacts, K
 from odradek.spark_jobs.tables.keys.memory import REMEMBER_MS, Memory
 from odradek.spark_jobs.tables.sql import quoted
 from odradek.timer.clock import SystemClock
-from odradek.timer.plurals import counted
 
 _CHANGE_TYPE = pa.struct(
     [

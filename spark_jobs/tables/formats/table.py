@@ -19,6 +19,7 @@ import click
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
+from odradek.platform.chance import SystemChance, random_uuid
 from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.driver.session import Files, class_is_there, is_connect
 from odradek.spark_jobs.tables import schema as c
@@ -29,7 +30,6 @@ from odradek.spark_jobs.tables.formats.partitioning import Part, parse_levels, s
 from odradek.spark_jobs.tables.formats.upsert import BY_KEY, Matching, merge
 from odradek.spark_jobs.tables.jars.selection import ICEBERG, format_jars
 from odradek.spark_jobs.tables.sql import SUBSTITUTION, assignments, configured, execute, quoted, sql_literal, unglobbed
-from odradek.timer.chance import SystemChance, random_uuid
 
 MODE_PROPERTY = "odradek.mode"
 _OWN = "odradek."

@@ -14,9 +14,9 @@ from typing import Any
 
 import click
 
+from odradek.platform.chance import SystemChance, random_uuid
 from odradek.spark_jobs.driver.session import Files, say
 from odradek.spark_jobs.tables.sql import unglobbed
-from odradek.timer.chance import SystemChance, random_uuid
 from odradek.timer.clock import SystemClock
 
 DIRECTORY = "_odradek_keys"

@@ -8,11 +8,11 @@ from collections.abc import Callable, Mapping, Sequence
 from kazoo.exceptions import KazooException
 from kazoo.handlers.threading import KazooTimeoutError
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.timer.polling import wait_until
 from tests.campaign.production.deployment import READER, Deployment
 from tests.support.cluster import CLOCK, Broker
 from tests.support.secured import ALLOW, LITERAL

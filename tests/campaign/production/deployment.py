@@ -14,7 +14,7 @@ from odradek.network.client.security import client_security
 from odradek.network.protocol.message import Request
 from tests.campaign.production.plan import PREFIX, Topic
 from tests.support.certificates import Authority, server_settings
-from tests.support.cluster import SYNCS, CLOCK, KAFKA4, Broker, Cluster
+from tests.support.cluster import CLOCK, KAFKA4, SYNCS, Broker, Cluster
 from tests.support.ensemble import Ensemble
 from tests.support.sasl import jaas
 

@@ -10,8 +10,8 @@ from typing import Any
 
 from confluent_kafka import Consumer, Message, TopicPartition
 
-from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest
+from odradek.timer.polling import wait_until
 from tests.campaign.checker import History, Place, Position
 from tests.campaign.production.checks import Row
 from tests.campaign.production.client_loop import ClientLoop

@@ -6,9 +6,9 @@ import json
 import sys
 from pathlib import Path
 
-from odradek.dev.children.child import ManagedProcess
-from odradek.dev.polling import wait_until
+from odradek.platform.children.child import ManagedProcess
 from odradek.spark_jobs.driver.session import open_session, security_options
+from odradek.timer.polling import wait_until
 from tests.campaign.production.checks import Row
 from tests.campaign.production.deployment import READER, Deployment
 from tests.campaign.production.plan import PREFIX, parse_id

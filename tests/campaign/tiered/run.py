@@ -11,7 +11,7 @@ import tempfile
 from collections import Counter
 from pathlib import Path
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.log.remote.manifest_format import load
 from odradek.log.remote.reader import Reader as StoreReader
 from odradek.log.remote.store.interface import Store, StoreError
@@ -27,7 +27,7 @@ from tests.campaign.zookeeper import ZooKeeper
 from tests.spark.conftest import local_session
 from tests.spark.s3 import SeaweedFs
 from tests.support.batches import iter_batches
-from tests.support.cluster import SYNCS, CLOCK, Cluster
+from tests.support.cluster import CLOCK, SYNCS, Cluster
 from tests.support.polling import eventually
 from tests.support.release_data import read
 from tests.support.replication import leader_of, read_back, seen_partitions

@@ -15,13 +15,13 @@ import sys
 import tempfile
 from pathlib import Path
 
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
 from odradek.network.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
 from odradek.network.sasl.unsecured_token import make_unsecured
 from odradek.network.socket_wrappers import ConnectionFailed
+from odradek.timer.polling import wait_until
 from tests.contract.test_sasl import upsertion
 from tests.support.cluster import CLOCK, Kind
 from tests.support.guarded import ADMIN, Guarded, bearer, running_guarded, scram

@@ -22,7 +22,7 @@ from odradek.log.journal import opening
 from odradek.log.management import maintenance
 from odradek.log.management import manager as log_manager
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 from odradek.timer.clock import SystemClock
 from tests.simulation.real.disk import Disk
 from tests.simulation.real.life_notes import LifeNotes

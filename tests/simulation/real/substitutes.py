@@ -30,8 +30,8 @@ from odradek.log.partition import state
 from odradek.log.partition.local import local_log
 from odradek.log.segments import file_records, index_file, segment, txn_index
 from odradek.network.client import connection
-from odradek.timer import traced_lock
-from odradek.timer.traced_lock import TracedLock
+from odradek.platform import traced_lock
+from odradek.platform.traced_lock import TracedLock
 from tests.simulation.real import threads
 from tests.simulation.real.disk import Disk
 from tests.simulation.real.network import Net, socket_module

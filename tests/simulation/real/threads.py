@@ -13,7 +13,7 @@ from collections.abc import Callable
 from types import SimpleNamespace, TracebackType
 from typing import Any, ClassVar
 
-from odradek.timer import traced_lock
+from odradek.platform import traced_lock
 from tests.simulation.real.lock_order import name_of
 from tests.simulation.real.runtime import Task, active, runtime
 
@@ -93,7 +93,7 @@ class RLock(Lock):
 
 
 class TracedLock(RLock):
-    """`odradek.timer.traced_lock.TracedLock`, with the product's own record of the waits."""
+    """`odradek.platform.traced_lock.TracedLock`, with the product's own record of the waits."""
 
     names: ClassVar[set[str]] = set()
     take = traced_lock.TracedLock.take

@@ -10,7 +10,7 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.spark import connector
 from tests.spark.conftest import local_session
 from tests.spark.differential.comparison import Result, compare

@@ -6,7 +6,7 @@ import uuid
 from pathlib import Path
 from typing import NamedTuple
 
-from odradek.dev.polling import wait_until
+from odradek.timer.polling import wait_until
 from tests.spark.differential.topics import Topics
 from tests.spark.topics import remove_from_checkpoint
 from tests.support.cluster import CLOCK

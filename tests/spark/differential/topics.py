@@ -3,7 +3,7 @@
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
-from odradek.dev.polling import wait_until
+from odradek.timer.polling import wait_until
 from tests.spark.differential.scenarios import FIRST_TIMESTAMP
 from tests.spark.topics import delete_records, make_topic
 from tests.support.cluster import CLOCK

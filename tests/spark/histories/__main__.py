@@ -15,7 +15,7 @@ import time
 import traceback
 from pathlib import Path
 
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.spark.histories.changes import ChangeHistory, change_history, play_changes
 from tests.spark.histories.generate import history
 from tests.spark.histories.jobs import Jobs

@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pyspark
 
-from odradek.dev.children.child import ManagedProcess, free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import find_java
+from odradek.platform.children.child import ManagedProcess
+from odradek.timer.polling import wait_until
 from tests.reference.kafka import cache_folder
 from tests.support.cluster import CLOCK, HOST
 from tests.support.fetched import fetched_once

@@ -46,10 +46,10 @@ from odradek.network.protocol.messages.update_metadata import (
     UpdateMetadataEndpoint,
     UpdateMetadataRequest,
 )
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
+from odradek.reporting.metrics import NULL_METRICS, Metrics
 from odradek.timer.clock import ManualClock
 from odradek.timer.executor import InlineExecutor
-from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.scheduler import ManualScheduler
 from odradek.timer.timer import SystemTimer
 from tests.unit.log.harness import batch

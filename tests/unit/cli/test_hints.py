@@ -10,7 +10,7 @@ from odradek.cli.records import delete_records
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 from tests.support.commands import run
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from odradek.container import health
 from odradek.container.layout import Layout
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from odradek.timer.clock import ManualClock, SystemClock
 from tests.support.container import health_script
 from tests.support.platforms import linux_only

@@ -10,7 +10,7 @@ from odradek.container.kafka_tool_flags import TOOLS
 from odradek.container.layout import Layout
 from odradek.container.service import LOCAL_BROKER_FILE, announce_broker, describe_broker
 from odradek.container.tools import tool_for
-from odradek.dev.children.child import free_ports
+from odradek.dev.ports import free_ports
 from tests.support.compose import DOCKER, services
 
 

@@ -36,7 +36,7 @@ from odradek.network.protocol.messages.update_metadata import (
     UpdateMetadataResponse,
 )
 from odradek.network.protocol.uuids import new_uuid
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 

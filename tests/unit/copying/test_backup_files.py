@@ -17,7 +17,7 @@ from odradek.copying.copier.rounds import Copier
 from odradek.log.remote.store.interface import Damaged, StoreError
 from odradek.log.tools.verify import Severity, Verifier
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from odradek.timer.clock import ManualClock
 from tests import sized
 from tests.support.copy_models import Killed, ModelLog, ModelSource, ModelTarget

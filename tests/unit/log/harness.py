@@ -18,7 +18,7 @@ from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_
 from odradek.log.recovery.loader import LoadOptions, open_log
 from odradek.log.segments.segment import LogSegment
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests.support.appends import append_as_leader

@@ -4,9 +4,9 @@ import threading
 
 import pytest
 
-from odradek.dev.polling import wait_until
 from odradek.timer.clock import SystemClock
 from odradek.timer.executor import ThreadExecutor
+from odradek.timer.polling import wait_until
 from odradek.timer.worker import Workers
 
 CLOCK = SystemClock()

@@ -240,7 +240,7 @@ def test_a_channel_outlasts_a_caller_that_resets_its_connection(monkeypatch):
 
 SERVER = """
 import os, subprocess, sys
-from odradek.dev.children.parent import end_with_parent
+from odradek.platform.children.parent import end_with_parent
 from odradek.dev.children.stop_request import StopRequest
 end_with_parent()
 stop = StopRequest()

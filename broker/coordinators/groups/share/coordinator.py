@@ -44,8 +44,8 @@ from odradek.broker.coordinators.groups.share.services import ShareServices
 from odradek.broker.coordinators.groups.share.state_jobs import StateJobs
 from odradek.broker.coordinators.groups.share.upkeep import Upkeep
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.reporting.metrics import Metrics
 from odradek.timer.clock import Clock
-from odradek.timer.metrics import Metrics
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
 

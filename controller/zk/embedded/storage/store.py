@@ -15,9 +15,9 @@ from odradek.controller.zk.embedded.state.transactions import Transaction
 from odradek.controller.zk.embedded.storage import snapshots, transaction_codec
 from odradek.controller.zk.embedded.storage.frames import StoreError, frame, sync_directory, write_durably
 from odradek.controller.zk.embedded.storage.snapshots import LOG_MAGIC, file_name, files
+from odradek.platform.chance import Chance
 from odradek.platform.disk import full_sync
 from odradek.platform.files import locks
-from odradek.timer.chance import Chance
 
 # A log of this size is closed, and a process of its own makes a snapshot of what is before it.
 LOG_BYTES = 64 << 20

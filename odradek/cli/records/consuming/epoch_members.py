@@ -13,7 +13,6 @@ from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.groups.view import view
 from odradek.client.share_fetcher import Place, by_topic_id
-from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
 from odradek.network.client.group_offsets import Membership
@@ -22,8 +21,9 @@ from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, TopicPartitions
 from odradek.network.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from odradek.network.protocol.uuids import new_uuid, to_text
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from odradek.timer.clock import Clock
+from odradek.timer.polling import wait_until
 from odradek.timer.worker import Worker
 
 _JOIN_EPOCH, _LEAVE_EPOCH = 0, -1

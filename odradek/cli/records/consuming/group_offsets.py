@@ -6,12 +6,12 @@ from collections.abc import Collection, Mapping
 
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
-from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.group_offsets import Committed, Membership, commit_offsets, fetch_offsets
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.clock import Clock
+from odradek.timer.polling import wait_until
 
 
 def stable_offsets(

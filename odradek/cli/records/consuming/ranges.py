@@ -15,12 +15,12 @@ from odradek.client.cures import describe, out_of_range
 from odradek.client.errors import CommandError
 from odradek.client.groups.offsets import list_offsets
 from odradek.client.offsets import EARLIEST, LATEST, maybe_remote
-from odradek.dev.polling import wait_until
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.clock import Clock
+from odradek.timer.polling import wait_until
 
 Offsets = dict[TopicPartition, int]
 

@@ -9,11 +9,11 @@ from collections import deque
 from collections.abc import Collection
 from typing import BinaryIO, NamedTuple
 
-from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.pipe_rounds import current_round
 from odradek.platform.streams import COUNTS_UNREAD_BYTES, unread_bytes
 from odradek.timer.clock import Clock
+from odradek.timer.polling import wait_until
 
 GRACE_MS = 250
 """A reader that is still there this long after it has emptied the pipe is waiting for more."""

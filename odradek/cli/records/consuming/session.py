@@ -16,11 +16,11 @@ from odradek.client.admin.open_transactions import LASTING_MS, stop_notice
 from odradek.client.batches import MAX_WAIT_MS, Fetched
 from odradek.client.errors import CommandError
 from odradek.client.offsets import EARLIEST
-from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.timer.clock import Clock
 from odradek.timer.lasting import Lasting
+from odradek.timer.polling import wait_until
 
 METADATA_INTERVAL_MS = 5_000
 COMMIT_INTERVAL_MS = 1_000

@@ -18,11 +18,11 @@ from odradek.client.cures import describe
 from odradek.client.groups.offsets import list_offsets
 from odradek.client.offsets import LATEST
 from odradek.client.share_fetcher import Place, ShareFetcher
-from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import Clock, pause
+from odradek.timer.polling import wait_until
 
 _MAX_RECORDS = 500  # the default max.poll.records of Kafka's consumers
 _RETRY_MS = 200

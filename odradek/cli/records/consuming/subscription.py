@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.timer.plurals import counted
+from odradek.reporting.plurals import counted
 
 Leaders = dict[TopicPartition, int]
 """Partitions with the ids of their leaders; -1 for one that is offline."""

@@ -13,10 +13,10 @@ import threading
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from odradek.dev.children.parent import uses_pipe
-from odradek.dev.children.program import ODRADEK
 from odradek.dev.children.template.channel import CANNOT_FORK, READY, STARTED, Order, read_report, send_descriptors
 from odradek.dev.children.template.fork import Fork
+from odradek.platform.children.parent import uses_pipe
+from odradek.platform.children.program import ODRADEK
 
 _INHERITED = "ODRADEK_PARENT_TEMPLATE"
 _PATIENCE_S = 20.0

@@ -12,9 +12,9 @@ import socket
 import sys
 from typing import NoReturn
 
-from odradek.dev.children.parent import PARENT
-from odradek.dev.children.program import ODRADEK
 from odradek.dev.children.template.channel import CANNOT_FORK, ENDED, READY, STARTED, Order, report
+from odradek.platform.children.parent import PARENT
+from odradek.platform.children.program import ODRADEK
 
 _STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 

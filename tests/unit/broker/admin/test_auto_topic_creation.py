@@ -16,7 +16,7 @@ from odradek.controller.topics.admin import AdminZkClient
 from odradek.controller.zk.ops import Code
 from odradek.controller.zk.session import ZkError
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.news import AGAIN_MS
 

@@ -28,7 +28,7 @@ from odradek.network.protocol.messages.update_metadata import (
 from odradek.network.sasl.login import login_wrapper
 from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.network.tls.client import tls_wrapper
-from odradek.timer.metrics import NULL_METRICS
+from odradek.reporting.metrics import NULL_METRICS
 from odradek.timer.worker import Workers
 from tests.support.cluster import CLOCK, HOST
 from tests.support.platforms import linux_only

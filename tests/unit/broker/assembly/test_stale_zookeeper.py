@@ -12,7 +12,7 @@ from odradek.broker.coordinators.transactions.used_ids import skip_used_ids
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.ops import SetData
 from odradek.controller.zk.znodes import paths
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.executor import InlineExecutor
 from odradek.timer.scheduler import ManualScheduler

@@ -6,7 +6,7 @@ from typing import Any
 
 from odradek.broker.console import sessions as module
 from odradek.broker.console.sessions import Failures, Sessions, cookie_of, set_cookie
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from odradek.timer.clock import ManualClock
 
 

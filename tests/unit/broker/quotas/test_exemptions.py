@@ -21,8 +21,8 @@ from odradek.network.protocol.header import RequestHeader, encode_request
 from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest, ControlledShutdownResponse
 from odradek.network.server.connections.connection_info import ConnectionInfo
 from odradek.network.server.requests.request import Request
+from odradek.reporting.metrics import NULL_METRICS
 from odradek.timer.clock import ManualClock
-from odradek.timer.metrics import NULL_METRICS
 
 KEY, VERSION = ApiKey.CONTROLLED_SHUTDOWN, 0
 SECOND_NS = 10**9

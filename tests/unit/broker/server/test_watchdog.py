@@ -6,7 +6,7 @@ import threading
 from odradek.broker.server.watchdog import WATCH_MS, Watchdog, zookeeper_progress
 from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.controller.zk.ops import Exists
-from odradek.dev.polling import wait_until
+from odradek.timer.polling import wait_until
 from odradek.timer.worker import Worker, Workers
 from tests.support.cluster import CLOCK
 from tests.support.proxy import Proxy

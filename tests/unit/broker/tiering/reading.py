@@ -27,7 +27,7 @@ from odradek.network.protocol.messages.leader_and_isr import (
     LeaderAndIsrRequest,
     LeaderAndIsrTopicState,
 )
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 from odradek.timer.executor import InlineExecutor
 from odradek.timer.purgatory import Purgatory
 from odradek.timer.timer import SystemTimer

@@ -7,8 +7,8 @@ from odradek.broker.tiering.jobs import JobPool
 from odradek.broker.tiering.retries import Retries
 from odradek.broker.tiering.settings import Quota
 from odradek.log.remote.store.interface import StoreError
+from odradek.reporting.metrics import NULL_METRICS
 from odradek.timer.clock import ManualClock, SystemClock
-from odradek.timer.metrics import NULL_METRICS
 from odradek.timer.worker import Workers
 from tests.support.polling import eventually
 

@@ -12,7 +12,7 @@ from odradek.broker.replication.replica.state import StoreWait
 from odradek.broker.tiering.jobs import JobPool
 from odradek.broker.tiering.partition_jobs import BRIEF_WAIT_MS, FirstLooks, PartitionJobs, Shared
 from odradek.log.directory.admission import State
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.worker import Workers
 from tests.support.memory_store import MemoryStore

@@ -10,7 +10,7 @@ from odradek.log.remote.intent import Contradiction
 from odradek.log.remote.presence import end_contest, is_contested
 from odradek.log.remote.store.interface import StoreError
 from odradek.log.remote.store.layout import presence_key
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from tests.support.memory_store import MemoryStore
 

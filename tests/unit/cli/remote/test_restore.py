@@ -20,7 +20,7 @@ from odradek.log.remote.manifest_format import load, save_displaced
 from odradek.log.remote.reader import Reader
 from odradek.log.remote.store.interface import StoreError
 from odradek.log.remote.store.layout import Place, id_text, part_file
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from odradek.timer.clock import ManualClock
 from tests.support.commands import run
 from tests.support.memory_store import MemoryStore

@@ -17,7 +17,7 @@ from odradek.log.remote.manifest import NO_ABORT
 from odradek.log.remote.manifest_format import load, save, save_displaced
 from odradek.log.remote.reader import Reader
 from odradek.log.remote.rebuilding import plan_rebuild
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from odradek.timer.clock import ManualClock
 from tests import sized
 from tests.support.memory_store import MemoryStore

@@ -8,7 +8,7 @@ from odradek.cli.remote import stores
 from odradek.log.remote import manifest_format
 from odradek.log.remote.manifest_format import save_displaced
 from odradek.log.remote.store.opening import open_store
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from tests.support.commands import run
 from tests.support.memory_store import MemoryStore
 from tests.support.uploaded_history import PLACE, History, expire

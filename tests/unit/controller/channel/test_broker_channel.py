@@ -6,8 +6,8 @@ import pytest
 
 from odradek.controller.channel.manager import BrokerChannel
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataRequest
+from odradek.reporting.metrics import NULL_METRICS
 from odradek.timer.clock import ManualClock
-from odradek.timer.metrics import NULL_METRICS
 
 
 def channel_that_fails(error, clock):

@@ -21,7 +21,7 @@ from odradek.controller.zk.session import SessionExpiredError
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import ReplicaAssignment, TopicZnode
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer.chance import SeededChance, SystemChance
+from odradek.platform.chance import SeededChance, SystemChance
 from odradek.timer.clock import SystemClock
 from tests.support.znodes import (
     config_change,

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from odradek.controller.topics.placement import assign_replicas, avoid_full_brokers
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 
 
 def place(racks, factor, full, machines=None, seed=0):

@@ -10,7 +10,7 @@ from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.machine_tags import StoppingBroker, StoppingBrokers
 from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest
 from odradek.network.protocol.replica_tags import tags_of
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 from tests.unit.controller.harness import tp
 
 

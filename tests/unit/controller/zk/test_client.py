@@ -23,7 +23,7 @@ from odradek.controller.zk.znodes.payloads import (
     TopicZnode,
 )
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from tests.support.paths import GOLDEN
 from tests.support.znodes import (
     request_preferred_election,

@@ -18,9 +18,9 @@ from odradek.log.errors import LogCleaningAbortedError, LogError
 from odradek.log.files.checkpoint import CheckpointFile
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.record import Record
+from odradek.platform.traced_lock import first_in_line
 from odradek.timer.clock import ManualClock, SystemClock
 from odradek.timer.throttler import Throttler
-from odradek.timer.traced_lock import first_in_line
 from tests.support.batches import build_batch
 from tests.support.polling import eventually
 from tests.unit.log.cleaner.test_cleaner import COMPACT, _open, _pairs, _put

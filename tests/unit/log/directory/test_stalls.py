@@ -19,9 +19,9 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages import leader_and_isr, stop_replica
 from odradek.platform.disk import CALLS, awaited, watched, watched_read
+from odradek.platform.traced_lock import WAITS, TracedLock
 from odradek.timer.clock import SystemClock
 from odradek.timer.executor import MAX_SPARES, ThreadExecutor
-from odradek.timer.traced_lock import WAITS, TracedLock
 from odradek.timer.worker import Workers
 from tests.support.cluster import ROOT
 from tests.support.polling import TIMEOUT_S, eventually

@@ -8,7 +8,7 @@ from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests.unit.log.harness import SMALL

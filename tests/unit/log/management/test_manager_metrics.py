@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.metrics import NullMetrics
+from odradek.reporting.metrics import NullMetrics
 from tests.unit.log.harness import append
 from tests.unit.log.management.manager_harness import A0, Broker, crash, new
 

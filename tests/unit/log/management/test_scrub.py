@@ -20,8 +20,8 @@ from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
 from odradek.log.records.visibility import is_hidden
 from odradek.log.tools.verify import Severity, Verifier
+from odradek.platform.chance import SeededChance
 from odradek.platform.page_cache import is_cached
-from odradek.timer.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests import sized

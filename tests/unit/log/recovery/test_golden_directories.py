@@ -14,7 +14,7 @@ from odradek.log.management.manager import LogManager
 from odradek.log.producers.snapshot import read_snapshot
 from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests.support.batches import checked_batches

@@ -15,7 +15,7 @@ from odradek.log.remote.leader.writer import Leadership
 from odradek.log.remote.manifest_format import load
 from odradek.log.remote.reader import Reader
 from odradek.log.remote.remote_logs import RemoteLogs
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 from tests.unit.log.harness import SMALL, Harness, append
 
 TIERED = replace(SMALL, remote_storage_enable=True, local_retention_bytes=0, retention_ms=-1)

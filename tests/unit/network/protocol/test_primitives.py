@@ -18,7 +18,7 @@ from odradek.network.protocol.codec.primitives import (
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from odradek.network.protocol.uuids import ONE_UUID, ZERO_UUID, from_text, new_uuid, to_text
-from odradek.timer.chance import SeededChance, SystemChance
+from odradek.platform.chance import SeededChance, SystemChance
 
 
 @given(st.integers(0, (1 << 32) - 1))

@@ -22,8 +22,8 @@ from odradek.network.server.requests.channel import RequestChannel
 from odradek.network.server.requests.inline import NEVER
 from odradek.network.server.requests.metrics import RequestMetrics
 from odradek.network.server.requests.request import Request
+from odradek.reporting.metrics import NULL_METRICS
 from odradek.timer.clock import ManualClock
-from odradek.timer.metrics import NULL_METRICS
 from tests.support.polling import eventually
 from tests.support.sockets import EchoBroker, RawClient, Servers, produce_frame
 

@@ -14,7 +14,7 @@ from odradek.controller.topics.admin import AdminZkClient
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.controller.zk.znodes import paths
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from odradek.timer.clock import SystemClock
 
 ALICE = f"{paths.USER_CONFIG}/alice"

@@ -11,7 +11,7 @@ from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.server.start_failures import explain
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo.session import KazooSession
-from odradek.dev.zookeeper.embedded import SocketZooKeeper
+from odradek.processes.socket_zookeeper import SocketZooKeeper
 from tests.support import commands
 from tests.support.zookeeper import zookeeper_client
 from tests.unit.broker.in_process import in_process_broker

@@ -20,7 +20,7 @@ from odradek.log.remote.remote_logs import RemoteLogs
 from odradek.log.remote.store.layout import SNAPSHOT_FILE
 from odradek.log.remote.upload import Upload
 from odradek.network.protocol.errors import ErrorCode
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 from odradek.timer.worker import Workers
 from tests.support.memory_store import MemoryStore
 from tests.unit.broker.harness import TOPIC_ID, TP, LeadingBroker

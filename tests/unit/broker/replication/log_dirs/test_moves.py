@@ -25,7 +25,7 @@ from odradek.log.remote.leader.retention import delete_uploaded_segments
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
 from odradek.network.protocol.uuids import ZERO_UUID
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests import sized

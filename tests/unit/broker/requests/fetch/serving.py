@@ -20,8 +20,8 @@ from odradek.network.protocol.messages.leader_and_isr import (
 )
 from odradek.network.server.connections.connection_info import ConnectionInfo
 from odradek.network.server.requests.request import Request
-from odradek.timer.chance import SeededChance
-from odradek.timer.metrics import NULL_METRICS
+from odradek.platform.chance import SeededChance
+from odradek.reporting.metrics import NULL_METRICS
 from tests.unit.broker.harness import TOPIC_ID, LeadingBroker
 from tests.unit.log.harness import batch
 

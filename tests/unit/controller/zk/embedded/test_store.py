@@ -16,7 +16,7 @@ from odradek.controller.zk.embedded.storage import compaction, snapshots
 from odradek.controller.zk.embedded.storage.frames import StoreError
 from odradek.controller.zk.embedded.storage.snapshots import files
 from odradek.controller.zk.embedded.storage.store import FileStore
-from odradek.timer.chance import SystemChance
+from odradek.platform.chance import SystemChance
 
 NOW = Moment(1_700_000_000_000, 0)
 

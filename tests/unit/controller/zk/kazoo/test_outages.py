@@ -10,10 +10,10 @@ import pytest
 
 from odradek.controller.zk.kazoo.outages import KazooLog, ServerNews
 from odradek.controller.zk.kazoo.session import KazooSession
-from odradek.dev.children.child import free_ports
-from odradek.dev.polling import wait_until
+from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from odradek.timer.clock import ManualClock, SystemClock
+from odradek.timer.polling import wait_until
 
 CLOCK = SystemClock()
 

@@ -16,7 +16,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.alter_user_scram_credentials import ScramCredentialDeletion
 from odradek.network.sasl.scram_credential import MECHANISMS
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from tests.simulation.zookeeper import ModelSession, ZooKeeperModel
 from tests.support.znodes import (

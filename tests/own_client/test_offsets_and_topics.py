@@ -6,7 +6,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.list_offsets import ListOffsetsResponse
 from odradek.network.socket_wrappers import AuthenticationFailed
-from tests.client.topics import login
+from tests.own_client.topics import login
 from tests.support import wire
 from tests.support.lost_responses import lose_responses
 

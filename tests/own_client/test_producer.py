@@ -8,7 +8,7 @@ from odradek.network.client.cluster_client import ClusterUnavailable
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.produce import ProduceResponse
 from odradek.network.socket_wrappers import AuthenticationFailed
-from tests.client.topics import Topic, batch, login
+from tests.own_client.topics import Topic, batch, login
 from tests.support import wire
 from tests.support.lost_responses import forget_batch, lose_responses
 from tests.support.polling import eventually

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from odradek.dev.children.restarts import SETTLED_MS, Restarts
+from odradek.platform.children.restarts import SETTLED_MS, Restarts
 
 
 def test_delays_grow_to_a_limit_and_start_anew_after_a_long_run() -> None:

@@ -14,7 +14,7 @@ from odradek.cli.records.consuming.subscription import Subscription
 from odradek.client.offsets import EARLIEST, LATEST
 from odradek.log.records.record import iter_records
 from odradek.network.protocol.messages.produce import ProduceResponse
-from odradek.timer.chance import SeededChance
+from odradek.platform.chance import SeededChance
 from odradek.timer.clock import ManualClock, SystemClock
 from tests.support import commands
 from tests.support.lost_responses import forget_batch, lose_responses

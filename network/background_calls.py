@@ -11,7 +11,7 @@ from odradek.timer.executor import ThreadExecutor, Work
 _PATIENCE_S: Final = 1.0
 
 
-def run_aside(name: str, work: Work) -> threading.Event:
+def run_in_background(name: str, work: Work) -> threading.Event:
     """Starts `work`, and returns an event that is set when it has ended. The caller bounds the number of such calls."""
     ended, thread = threading.Event(), ThreadExecutor(name)
     thread.submit(work)
@@ -20,7 +20,7 @@ def run_aside(name: str, work: Work) -> threading.Event:
     return ended
 
 
-def renew_aside(name: str, lock: threading.Lock, renew: Callable[[], object]) -> None:
+def renew_in_background(name: str, lock: threading.Lock, renew: Callable[[], object]) -> None:
     """Renews a credential that is still valid, under `lock`, and waits a second at most for its issuer.
 
     If the lock is taken, another renewal is under way, and nothing is done.
@@ -34,4 +34,4 @@ def renew_aside(name: str, lock: threading.Lock, renew: Callable[[], object]) ->
                 lock.release()
 
     if not lock.locked():
-        run_aside(name, work).wait(_PATIENCE_S)
+        run_in_background(name, work).wait(_PATIENCE_S)

@@ -13,8 +13,8 @@ from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.metadata import MetadataResponse
 from odradek.network.protocol.messages.produce import ProduceResponse
-from tests.client.test_producer import producer_of, store
-from tests.client.topics import Topic
+from tests.own_client.test_producer import producer_of, store
+from tests.own_client.topics import Topic
 from tests.support.lost_responses import forget_batch, lose_responses
 
 

@@ -12,8 +12,9 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from odradek.dev.children.child import ODRADEK, STOP_TIMEOUT_S
-from odradek.dev.children.parent import tie
+from odradek.platform.children.child import STOP_TIMEOUT_S
+from odradek.platform.children.parent import tie
+from odradek.platform.children.program import ODRADEK
 
 
 class SocketZooKeeper:

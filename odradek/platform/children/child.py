@@ -5,25 +5,28 @@ from __future__ import annotations
 import contextlib
 import os
 import signal
-import socket
 import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Protocol
 
-from odradek.client.errors import CommandError
-from odradek.dev.children import program
-from odradek.dev.children.parent import tie
-from odradek.dev.children.template.fork import Fork
-from odradek.dev.children.template.owner import TEMPLATE, Template
-from odradek.network.addresses import check_wildcard
+from odradek.platform.children.parent import tie
 from odradek.platform.processes import SIGCONT, kill_session, start_program
-from odradek.platform.sockets import REUSE_ADDRESS, connect
-from odradek.timer.chance import SystemChance
-from odradek.timer.plurals import counted
 
-ODRADEK = program.ODRADEK
 # Longer than a broker's controlled shutdown; then the process is killed.
 STOP_TIMEOUT_S = 30.0
+
+
+class Process(Protocol):
+    """What is used of a `subprocess.Popen`."""
+
+    pid: int
+
+    def poll(self) -> int | None: ...
+
+    def wait(self, timeout: float | None = None) -> int: ...
+
+    def send_signal(self, number: int, /) -> None: ...
 
 
 class ManagedProcess:
@@ -31,8 +34,6 @@ class ManagedProcess:
 
     Standard output and error go to ``log_file``, or with ``shares_output`` to those of this process.
     """
-
-    _template: Template | None = None
 
     def __init__(
         self,
@@ -54,8 +55,8 @@ class ManagedProcess:
         environment = {**os.environ, **tie_environment, **(environment or {})}
         with log_file.open("ab") as output:
             numbered = {1: output.fileno(), 2: output.fileno()} | {each: each for each in descriptors}
-            fork = self._template.fork(command, environment, numbered, directory) if self._template else None
-            self._process: Fork | subprocess.Popen[bytes] = fork or start_program(
+            fork = self._fork(command, environment, numbered, directory)
+            self._process: Process = fork or start_program(
                 command,
                 None if shares_output else output,
                 None if shares_output else subprocess.STDOUT,
@@ -64,6 +65,12 @@ class ManagedProcess:
                 directory=directory,
                 is_server=True,
             )
+
+    def _fork(
+        self, command: Sequence[str], environment: dict[str, str], files: Mapping[int, int], directory: Path | None
+    ) -> Process | None:
+        """Start the command by forking, with `files` as its descriptors. Returns None if it must start as a program."""
+        return None
 
     @property
     def pid(self) -> int:
@@ -117,52 +124,3 @@ class ManagedProcess:
                 file.seek(max(0, size - 16_384))
                 return "\n".join(file.read().decode("utf-8", "replace").splitlines()[-lines:])
         return ""
-
-
-class LoggedServer(ManagedProcess):
-    """A server with a log file. It is forked, and then always tied, if this process has a suitable template."""
-
-    _template = TEMPLATE
-
-
-# Below the range from which systems take the ports of outgoing connections: one of those could be in use again
-# before its new owner has bound it.
-PORTS = range(10_000, 32_768)
-_given: set[int] = set()
-
-
-def free_ports(count: int, host: str = "127.0.0.1", *, consecutive: bool = False) -> list[int]:
-    """Ports that nobody listens on at the moment, all different, or one behind the other. Raises CommandError.
-
-    None is given a second time soon: who got it may not listen yet.
-    """
-    chance = SystemChance()
-    if len(_given) > len(PORTS) // 2:
-        _given.clear()
-    for _ in range(1000):
-        start = chance.choice(PORTS[: len(PORTS) - count])
-        ports = list(range(start, start + count)) if consecutive else chance.sample(PORTS, count)
-        if _given.isdisjoint(ports) and all(_is_free(host, port) for port in ports):
-            _given.update(ports)
-            return ports
-    raise CommandError(f"cannot find {counted(count, 'free port')} on {host}")
-
-
-def _is_free(host: str, port: int) -> bool:
-    with socket.socket() as listener:
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, REUSE_ADDRESS)
-        try:
-            check_wildcard(port, socket.AF_INET)
-            listener.bind((host, port))
-        except OSError:
-            return False
-        return True
-
-
-def is_listening(host: str, port: int) -> bool:
-    """Whether a connection is accepted now."""
-    try:
-        with connect((host, port), 1.0):
-            return True
-    except OSError:
-        return False

@@ -11,7 +11,7 @@ _REMEMBERED = 4096
 """A topic over N brokers has few different assignments, and they are asked for together."""
 
 
-def shared(value: T) -> T:
+def interned(value: T) -> T:
     """An object that equals `value`, and is of its type: the one that was given before, unless that was long ago.
 
     For values that are hashable, so that nobody changes them. Replicas and in-sync sets, and what is made of these,

@@ -2,7 +2,7 @@
 
 import threading
 
-from odradek.timer.traced_lock import WAITS, TracedLock, first_in_line
+from odradek.platform.traced_lock import WAITS, TracedLock, first_in_line
 from tests.support.polling import TIMEOUT_S, eventually
 
 

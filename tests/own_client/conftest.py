@@ -1,6 +1,6 @@
 import pytest
 
-from tests.client.topics import Topic
+from tests.own_client.topics import Topic
 from tests.support.sasl import running_sasl_cluster
 
 

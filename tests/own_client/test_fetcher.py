@@ -4,7 +4,7 @@ from odradek.client.fetcher import FetchError, FetchSettings, PartitionGone
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import FetchResponse
 from odradek.network.socket_wrappers import AuthenticationFailed
-from tests.client.topics import fetcher_of, login, values_of
+from tests.own_client.topics import fetcher_of, login, values_of
 from tests.support.lost_responses import lose_responses
 
 NUMBERS = [b"%d" % number for number in range(6)]

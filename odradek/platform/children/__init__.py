@@ -1,0 +1,1 @@
+"""Child processes: how they are started, restarted and stopped, and how they end with their parent."""

@@ -1,0 +1,1 @@
+"""What every layer reports with: the interfaces of metrics, and counts in messages."""
