@@ -22,9 +22,9 @@ from __future__ import annotations
 from functools import partial
 
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.contract import TOO_COSTLY, Budget, Unfinished
+from odradek.broker.requests.contract import TOO_COSTLY, Admission, Budget, Unfinished
 from odradek.broker.requests.failures import fail_request
-from odradek.broker.requests.fetch.admission import serve
+from odradek.broker.requests.fetch.admission import admit
 from odradek.broker.requests.fetch.parsing import ParsedFetch, parse, parse_once
 from odradek.broker.requests.fetch.responses import FIRST_VERSION_OF_MAGIC_2
 from odradek.broker.requests.registry import Call, api
@@ -49,10 +49,11 @@ def _error_form(call: Call[FetchRequest], code: ErrorCode, message: str | None) 
 
 
 @api(ApiKey.FETCH, versions=(0, 18), kafka4_from=18, error_form=_error_form, is_grouped=True)
-def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Unfinished:
+def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Admission:
     parse_next = partial(parse_once, {}) if len(requests) > 1 else parse
     sessions, most, left = broker.fetch_bounds.sessions, budget.fetch_partitions, budget.turn_partitions
-    accepted, costly = [], []
+    accepted = []
+    costly: Unfinished = []
     for request in requests:
         may_convert = request.header.api_version < FIRST_VERSION_OF_MAGIC_2
         if left <= 0 or request.size > budget.fetch_bytes or (may_convert and not budget.may_block):
@@ -83,6 +84,4 @@ def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Un
         else:
             accepted.append((request, parsed, session))
             left -= cost
-    if accepted:
-        serve(broker, accepted)
-    return costly
+    return costly, admit(broker, accepted)

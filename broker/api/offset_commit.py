@@ -12,19 +12,17 @@ Versions: 1 Kafka keeps the offsets, the member, its generation, and a timestamp
 from __future__ import annotations
 
 from functools import partial
-from operator import attrgetter
 from typing import Final
 
 from odradek.broker.requests.caches.decisions import Decisions
 from odradek.broker.requests.checks.groups import by_topic, is_busy, partitions_of
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.contract import TOO_COSTLY, Budget, Unfinished
-from odradek.broker.requests.directories import by_directory
+from odradek.broker.requests.contract import TOO_COSTLY, Admission, Budget, LogWork, Unfinished, Waiting
 from odradek.broker.requests.failures import fail_request
 from odradek.broker.requests.holds.coordinators import load_of_groups
 from odradek.broker.requests.offset_commit.admission import TOPIC_IDS_VERSION, Commit, read
 from odradek.broker.requests.offset_commit.storing import Commits
-from odradek.broker.requests.quota_call import is_limited, share_time
+from odradek.broker.requests.quota_call import is_limited
 from odradek.broker.requests.read_ahead import Terms, has_more
 from odradek.broker.requests.registry import Call, api
 from odradek.controller.topic_names import OFFSETS_TOPIC
@@ -64,12 +62,12 @@ def _error_form(call: Call[OffsetCommitRequest], code: ErrorCode, message: str |
 
 
 @api(ApiKey.OFFSET_COMMIT, versions=(0, 10), kafka4_from=10, error_form=_error_form, is_grouped=True)
-def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Unfinished:
-    began_ns = requests[0].responder.now_ns() if broker.quotas.request.is_active else None
+def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Admission:
     owned, last = broker.group_coordinator.owned, broker.last_commits
     decisions = broker.last_commits = last.current() if last else Decisions(broker.metadata_cache, owned)
     served = owned.served
-    commits, unfinished = [], []
+    commits = []
+    unfinished: Unfinished = []
     for request in requests:
         try:
             commit = read(decisions, budget, request)
@@ -85,43 +83,52 @@ def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Un
         except Exception as error:
             fail_request(request, broker, error)
 
-    if broker.replica_manager.disks.has_several:
-        if len(requests) > 1:
-            step = partial(_store, broker, decisions, budget, began_ns)
-            by_directory(broker, commits, partial(_directory_of, broker), attrgetter("request"), step)
-            return unfinished
-    elif any(map(has_more, commits)) and not budget.may_block:
+    if any(map(has_more, commits)) and not budget.may_block:
         broker.read_ahead.gather(commits, partial(_terms_of, broker), partial(_read_successor, decisions, budget))
-    _store(broker, decisions, budget, began_ns, commits)
-    return unfinished
+    return unfinished, _Stores(broker, decisions, budget, commits) if commits else None
 
 
-def _store(
-    broker: BrokerContext, decisions: Decisions, budget: Budget, began_ns: int | None, group: list[Commit]
-) -> None:
-    """Check and store a group of commits, and send the responses that are ready.
+class _Stores(LogWork[Commit]):
+    """The admitted OffsetCommit requests of a group."""
 
-    `began_ns` is None without a request quota.
-    """
-    commits, added = Commits(broker, decisions), []
-    for commit in group:
-        try:
-            commits.add(commit)
-            added.append(commit.request)
-        except Exception as error:
-            fail_request(commit.request, broker, error)
-    commits.store()
-    if began_ns is not None:
-        share_time(added, began_ns)
-    if commits.waiting:
-        now_ns = added[0].responder.now_ns()
-        for commit in list(commits.waiting):  # other threads remove those that are replicated
-            request = commit.request
-            request.local_done_ns = request.local_done_ns or now_ns
-            if not budget.may_block and (terms := _terms_of(broker, commit)):
-                request.frame = bytes(request.frame)  # a view would keep all that was read with it
-                broker.read_ahead.pass_over(request, terms)
-    commits.respond()
+    __slots__ = ("_broker", "_budget", "_decisions")
+
+    def __init__(self, broker: BrokerContext, decisions: Decisions, budget: Budget, admitted: list[Commit]) -> None:
+        self._broker = broker
+        self._decisions = decisions
+        self._budget = budget
+        self.admitted = admitted
+
+    def serve(self, step: list[Commit]) -> Waiting:
+        """Check and store the commits, and send the responses that are ready."""
+        broker = self._broker
+        commits = Commits(broker, self._decisions)
+        for commit in step:
+            try:
+                commits.add(commit)
+            except Exception as error:
+                fail_request(commit.request, broker, error)
+        commits.store()
+        if commits.waiting:
+            now_ns = step[0].request.responder.now_ns()
+            for commit in list(commits.waiting):  # other threads remove those that are replicated
+                request = commit.request
+                request.local_done_ns = request.local_done_ns or now_ns
+                if not self._budget.may_block and (terms := _terms_of(broker, commit)):
+                    request.frame = bytes(request.frame)  # a view would keep all that was read with it
+                    broker.read_ahead.pass_over(request, terms)
+        commits.respond()
+        return ()
+
+    def requests_of(self, each: Commit) -> list[Request]:
+        return [each.request]
+
+    def directories_of(self, each: Commit) -> str | None:
+        log = self._broker.replica_manager.partitions.log_of(OFFSETS_TOPIC, each.partition)
+        return None if log is None else log.parent_dir
+
+    def withdraw(self, step: list[Commit]) -> bool:
+        return True
 
 
 def _terms_of(broker: BrokerContext, commit: Commit) -> Terms | None:
@@ -138,8 +145,3 @@ def _read_successor(decisions: Decisions, budget: Budget, last: Commit, request:
     """
     commit = read(decisions, budget, request)
     return commit if commit is not None and commit.committer.group_id == last.committer.group_id else None
-
-
-def _directory_of(broker: BrokerContext, commit: Commit) -> str | None:
-    log = broker.replica_manager.partitions.log_of(OFFSETS_TOPIC, commit.partition)
-    return None if log is None else log.parent_dir

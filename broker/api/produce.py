@@ -21,15 +21,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from operator import attrgetter
 
 from odradek.broker.requests.caches.routes import Routes
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.contract import TOO_COSTLY, Awaited, Budget, Unfinished
-from odradek.broker.requests.directories import by_directory
-from odradek.broker.requests.failures import fail_request, park_or_fail
+from odradek.broker.requests.contract import TOO_COSTLY, Admission, Budget, Unfinished
+from odradek.broker.requests.failures import fail_request
 from odradek.broker.requests.produce.admission import Produce, admit
-from odradek.broker.requests.produce.appending import append, terms_if_certain
+from odradek.broker.requests.produce.appending import Appends, terms_if_certain
 from odradek.broker.requests.produce.conversion import wait_for_conversion
 from odradek.broker.requests.produce.holding import Gate, gate_of, wait_for_partitions
 from odradek.broker.requests.produce.overtaking import note_refused_request
@@ -71,9 +69,8 @@ def _error_form(call: Call[ProduceRequest], code: ErrorCode, message: str | None
 
 
 @api(ApiKey.PRODUCE, versions=(0, 13), kafka4_from=12, error_form=_error_form, is_grouped=True)
-def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Unfinished:
+def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Admission:
     clock, replicas = broker.clock, broker.replica_manager
-    began_ns = requests[0].responder.now_ns() if broker.quotas.is_active else 0
     last = broker.routes
     routes = broker.routes = last.current() if last else Routes(broker.metadata_cache, broker.replica_manager)
     work = checks.Budget(
@@ -81,7 +78,7 @@ def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Un
     )
     scans = Scans(routes, work, budget.may_block)
     admitted: list[Produce] = []
-    unfinished: list[tuple[Request, Awaited | None]] = []
+    unfinished: Unfinished = []
     for request in requests:
         try:
             produce = admit(broker, scans, budget, request)
@@ -103,23 +100,13 @@ def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Un
     replicas.drains.admitted.update(admitted)  # first, so that a drain either stops them at the gate or awaits them
     if (gate := gate_of(broker)) is not None:
         admitted = _pass_gate(broker, gate, admitted, unfinished)
-    if replicas.disks.has_several:
-        if len(requests) > 1:
-            step = partial(_append_apart, broker, budget, began_ns)
-            forget = replicas.drains.admitted.difference_update
-            by_directory(broker, admitted, _directories_of, attrgetter("request"), step, forget)
-            return unfinished
-    elif any(map(has_more, admitted)) and not budget.may_block:
+    if any(map(has_more, admitted)) and not budget.may_block:
         admit_next = partial(_admit_successor, partial(admit, broker, scans, budget), gate)
         broker.read_ahead.gather(admitted, partial(terms_if_certain, broker), admit_next)
-    if admitted:
-        unfinished += append(broker, budget, began_ns, admitted)
-    return unfinished
+    return unfinished, Appends(broker, budget, admitted) if admitted else None
 
 
-def _pass_gate(
-    broker: BrokerContext, gate: Gate, admitted: list[Produce], unfinished: list[tuple[Request, Awaited | None]]
-) -> list[Produce]:
+def _pass_gate(broker: BrokerContext, gate: Gate, admitted: list[Produce], unfinished: Unfinished) -> list[Produce]:
     """Returns the requests that pass, and adds those that wait to `unfinished`."""
     passed = []
     for produce in admitted:
@@ -140,16 +127,3 @@ def _admit_successor(
 ) -> Produce | None:
     produce = admit_one(request)
     return produce if gate is None or gate.passes(produce) else None
-
-
-def _directories_of(produce: Produce) -> frozenset[str]:
-    return frozenset([log.parent_dir for route in produce.batches if (log := route.log) is not None])
-
-
-def _append_apart(broker: BrokerContext, budget: Budget, began_ns: int, admitted: list[Produce]) -> None:
-    """Append requests, and park those that have to wait.
-
-    This runs after the handler has returned, so it parks the requests itself.
-    """
-    for request, cause in append(broker, budget, began_ns, admitted):
-        park_or_fail(request, broker, cause.park)

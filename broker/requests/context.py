@@ -129,7 +129,7 @@ class BrokerContext:
         self.awaits_metadata = False
         """It has just started, and knows too little of the other brokers to speak of them."""
         self.isolation = Isolation()
-        self.read_ahead = ReadAhead(1, self.isolation.awaits_roles)
+        self.read_ahead = ReadAhead(1, self.isolation.awaits_roles, lambda: self.replica_manager.disks.has_several)
         self.routes: Routes | None = None
         """The handler of Produce keeps them. Lock-free: replaced as a whole."""
         self.last_commits: Decisions | None = None

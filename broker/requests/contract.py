@@ -1,22 +1,24 @@
 """The contract of a handler that takes requests in groups: Produce, Fetch, OffsetCommit, and those of share consumers.
 
 It gets requests of its API, at most one of each connection, and a budget. The event loop passes a turn's requests with
-`LOOP`, and a thread of the handler pool passes one request with `POOL`. Each request then has one of three outcomes:
+`LOOP`, and a thread of the handler pool passes one request with `POOL`. The handler parses and checks them, and uses no
+log. Each request then has one of four outcomes:
 
 | Outcome    | The handler returns     | What follows                                                 |
 |------------|-------------------------|--------------------------------------------------------------|
-| Done       | Nothing about it        | It has its response, or a purgatory will give that           |
+| Admitted   | It in a `LogWork`       | The dispatcher has it served, in one of `steps.py`'s steps   |
+| Done       | Nothing about it        | It has its response                                          |
 | Wait       | `(request, cause)`      | It is parked, and then returns to the loop or pool it was in |
 | Too costly | `(request, TOO_COSTLY)` | It goes to the pool, or from there is refused                |
 
-A request that is not done has had no effect. Its handler keeps what it has parsed and checked in `Request.parsed`.
+A request that waits or is too costly has had no effect. Its handler keeps what it has checked in `Request.parsed`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, Protocol, TypeVar
 
 from odradek.log.records.budget import UNLIMITED
 from odradek.log.records.compression.codecs import DECOMPRESSION_LIMIT
@@ -36,8 +38,41 @@ class Awaited(Protocol):
 
 
 TOO_COSTLY: Final = None
-Unfinished = Sequence[tuple["Request", Awaited | None]]
-GroupHandler = Callable[["BrokerContext", "list[Request]", "Budget"], Unfinished]
+Waiting = Sequence[tuple["Request", Awaited]]
+Unfinished = list[tuple["Request", Awaited | None]]
+T = TypeVar("T")
+
+
+class LogWork(Generic[T]):
+    """What a handler has admitted of a group, and how that is served. All that may wait for a disk happens here."""
+
+    __slots__ = ("admitted",)
+
+    admitted: list[T]
+    shares_writes: ClassVar[bool] = True
+    """Whether the admitted gain from being served together. Otherwise each can be a step of its own."""
+
+    def serve(self, step: list[T]) -> Waiting:
+        """Serve some of the admitted. Each then has its response, is in a purgatory, or is returned to be parked."""
+        raise NotImplementedError
+
+    def requests_of(self, each: T) -> Iterable[Request]:
+        raise NotImplementedError
+
+    def directories_of(self, each: T) -> Hashable:
+        """Identify the log directories that serving it uses. By default, all of the admitted count as alike."""
+        return None
+
+    def withdraw(self, step: list[T]) -> bool:
+        """Undo the admission of a step, so that it can be dispatched again. Returns False if it must be served."""
+        return False
+
+    def hand_over(self) -> None:
+        """Release what a step that a disk has stopped still holds for others. It follows steps that were put off."""
+
+
+Admission = tuple[Unfinished, LogWork[Any] | None]
+GroupHandler = Callable[["BrokerContext", "list[Request]", "Budget"], Admission]
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,6 +27,7 @@ from odradek.broker.requests.gates.signs_of_life import note_unserved
 from odradek.broker.requests.hold_limits import resumes
 from odradek.broker.requests.holds.coordinators import GROUP_APIS, holds_for_groups
 from odradek.broker.requests.registry import HANDLERS, ApiHandler, Call
+from odradek.broker.requests.steps import serve_in_steps, share_time
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.requests.refusal import refusal, unserved
@@ -96,9 +97,15 @@ class Dispatcher:
                 else:
                     self._serve(call, handler)
         if group:
-            if broker.quotas.is_active:
-                _note_start(group)
-            for request, cause in handler.handle(broker, group, budget):
+            if has_quotas := broker.quotas.is_active:
+                share_time(group)
+            unfinished, work = handler.handle(broker, group, budget)
+            if work is not None:
+                if len(group) > 1 and (has_quotas or broker.replica_manager.disks.has_several):
+                    serve_in_steps(broker, work)
+                else:
+                    unfinished += work.serve(work.admitted)
+            for request, cause in unfinished:
                 request.end_pass()
                 if cause is TOO_COSTLY:
                     costly.append(request)
@@ -166,12 +173,6 @@ class Dispatcher:
                 reason = unserved(header, served)
             logger.error("connection %s: %s", connection.id, reason)
         request.close_connection()
-
-
-def _note_start(group: list[Request]) -> None:
-    start = group[0].responder.now_ns(), len(group)
-    for request in group:
-        request.group = start
 
 
 def noted_call(request: Request, message: Any, broker: BrokerContext) -> Call[Any]:

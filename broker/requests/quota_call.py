@@ -37,16 +37,6 @@ def is_limited(raw: Request, quota: ClientQuota) -> bool:
     return quota.is_active and quota.largest(*_names_of(raw)) != UNLIMITED
 
 
-def share_time(requests: list[Request], began_ns: int) -> None:
-    """Give each request an equal share of the time since `began_ns` as its own, which its request quota is charged."""
-    if not requests:
-        return
-    now = requests[0].responder.now_ns()
-    dequeued = now - max(1, (now - began_ns) // len(requests))
-    for request in requests:
-        request.dequeued_ns, request.local_done_ns = request.dequeued_ns or dequeued, now
-
-
 class QuotaCall(Call[Any]):
     """A call of a client that may have quotas."""
 

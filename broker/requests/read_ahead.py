@@ -44,8 +44,10 @@ has_more: Final = attrgetter("request.link.ahead")
 class ReadAhead:
     """Lets connections be read past their waiting writes, within one broker's bounds. It is thread-safe."""
 
-    def __init__(self, depth: int, awaits_roles: Callable[[], bool]) -> None:
+    def __init__(self, depth: int, awaits_roles: Callable[[], bool], is_apart: Callable[[], bool]) -> None:
+        """`is_apart` tells whether log directories are served apart, in steps that may pass each other."""
         self.depth = depth
+        self._is_apart = is_apart
         self._awaits_roles = awaits_roles
         self.memory = MemoryPool(MAX_BYTES)
 
@@ -64,6 +66,8 @@ class ReadAhead:
         that anything could keep from that append. Such a write, or one whose check raises, is left for a later turn.
         The connections take turns, so that they share the bounds.
         """
+        if self._is_apart():
+            return
         successors: Successors = writes[0].request.responder.successors
         lasts = deque((each, terms) for each in filter(has_more, writes) if (terms := terms_of(each)))
         while lasts and self.memory.available > 0:

@@ -6,11 +6,10 @@ once for each request.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from functools import partial, wraps
+from functools import wraps
 
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.contract import TOO_COSTLY, Budget, GroupHandler, Unfinished
+from odradek.broker.requests.contract import TOO_COSTLY, Admission, Budget, GroupHandler, LogWork, Unfinished, Waiting
 from odradek.broker.requests.failures import call_of, fail_call, fail_request
 from odradek.broker.requests.registry import Handler
 from odradek.broker.share_partitions.sessions import ShareSessions
@@ -23,53 +22,62 @@ def sharing_writes(handle: Handler) -> GroupHandler:
     """Make the handler of a group from that of one call."""
 
     @wraps(handle)
-    def handle_all(broker: BrokerContext, requests: list[Request], budget: Budget) -> Unfinished:
-        costly, affordable, sessions = [], [], broker.share_partitions().sessions
+    def admit(broker: BrokerContext, requests: list[Request], budget: Budget) -> Admission:
+        affordable, sessions = [], broker.share_partitions().sessions
+        costly: Unfinished = []
         for request in requests:
             if budget.may_block or _is_small(request, sessions, budget):
                 affordable.append(request)
             else:
                 costly.append((request, TOO_COSTLY))
-        waiting, postponed = iter(affordable), dict[StateSync, None]()
-        serve = partial(_serve_all, broker, handle, waiting, postponed)
-        if affordable and len(requests) > 1 and broker.replica_manager.disks.has_several:
-            for step in (serve, partial(_hand_over, waiting, postponed), broker.action_queue.run):
-                affordable[0].continue_in_turn(step)
-        else:
-            serve()
-        return costly
+        return costly, _ShareCalls(broker, handle, affordable) if affordable else None
 
-    return handle_all
+    return admit
 
 
-def _serve_all(
-    broker: BrokerContext, handle: Handler, waiting: Iterator[Request], postponed: dict[StateSync, None]
-) -> None:
-    with broker.share_partitions().shared_writes(postponed):
-        for request in waiting:
-            request.dequeued_ns = request.dequeued_ns or request.responder.now_ns()
-            try:
-                call = call_of(request, broker)
-            except ProtocolError as error:
-                fail_request(request, broker, error)
-                continue
-            try:
-                handle(call)
-            except Exception as error:
-                fail_call(call, error)
-            if not request.response_ready_ns:
-                request.local_done_ns = request.responder.now_ns()
+class _ShareCalls(LogWork[Request]):
+    """The admitted requests of a group. They are one step, since each may use any directory."""
 
+    __slots__ = ("_broker", "_handle", "_postponed", "_unserved")
 
-def _hand_over(waiting: Iterator[Request], postponed: dict[StateSync, None]) -> None:
-    """Dispatch the unserved requests again, and start the postponed writes on the scheduler.
+    def __init__(self, broker: BrokerContext, handle: Handler, admitted: list[Request]) -> None:
+        self._broker = broker
+        self._handle = handle
+        self.admitted = admitted
+        self._unserved = iter(admitted)
+        self._postponed: dict[StateSync, None] = {}
 
-    Nothing is left unless a disk has stopped `_serve_all`. That may continue now: each request is taken once.
-    """
-    for request in waiting:
-        request.dispatch_again()
-    for sync in list(postponed):
-        sync.run_apart()
+    def serve(self, step: list[Request]) -> Waiting:
+        broker = self._broker
+        with broker.share_partitions().shared_writes(self._postponed):
+            for request in self._unserved:
+                request.dequeued_ns = request.dequeued_ns or request.responder.now_ns()
+                try:
+                    call = call_of(request, broker)
+                except ProtocolError as error:
+                    fail_request(request, broker, error)
+                    continue
+                try:
+                    self._handle(call)
+                except Exception as error:
+                    fail_call(call, error)
+                if not request.response_ready_ns:
+                    request.local_done_ns = request.responder.now_ns()
+        return ()
+
+    def requests_of(self, each: Request) -> list[Request]:
+        return [each]
+
+    def hand_over(self) -> None:
+        """Dispatch the unserved requests again, and start the postponed writes on the scheduler.
+
+        Nothing is left unless a disk has stopped `serve`. That may continue now: each request is taken once.
+        """
+        for request in self._unserved:
+            request.dispatch_again()
+        for sync in list(self._postponed):
+            sync.run_apart()
+        self._broker.action_queue.run()
 
 
 def _is_small(request: Request, sessions: ShareSessions, budget: Budget) -> bool:

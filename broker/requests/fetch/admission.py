@@ -11,6 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.replication.results import DEBUGGING_REPLICA_ID, FUTURE_REPLICA_ID, ClientMetadata
+from odradek.broker.requests.contract import LogWork, Waiting
 from odradek.broker.requests.failures import fail_request
 from odradek.broker.requests.fetch.connections import ConnectionReader
 from odradek.broker.requests.fetch.parsing import FIRST_VERSION_WITH_TOPIC_IDS, FetchSpec, Parsed
@@ -39,11 +40,36 @@ Accepted = Sequence[tuple[Request, Parsed, FetchSession | None]]
 """Each request with the session that it names, if the cache has that."""
 
 
-def serve(broker: BrokerContext, requests: Accepted) -> None:
-    """Respond to each request, now or after its wait. An exception fails only the requests that it concerns."""
+class Reads(LogWork[ClientReader]):
+    """The readers of a group's admitted Fetch requests."""
+
+    __slots__ = ()
+
+    shares_writes = False
+
+    def __init__(self, admitted: list[ClientReader]) -> None:
+        self.admitted = admitted
+
+    def serve(self, step: list[ClientReader]) -> Waiting:
+        """Start each reader's fetch, which responds now or after its wait."""
+        for reader in step:
+            members = reader.members
+            reader.fetch(len(members))
+            if reader.members is members:
+                done_ns = 0
+                for request, _, _ in members:
+                    done_ns = done_ns or request.responder.now_ns()
+                    request.local_done_ns = request.local_done_ns or done_ns
+        return ()
+
+    def requests_of(self, each: ClientReader) -> list[Request]:
+        return [request for request, _, _ in each.members]
+
+
+def admit(broker: BrokerContext, requests: Accepted) -> Reads | None:
+    """Give each request its reader, or refuse it. An exception fails only the request that it concerns."""
     manager, snapshot, has_quotas = broker.replica_manager, broker.metadata_cache.snapshot, broker.quotas.is_active
     checks, selects, names = not broker.authorizer.allows_everything, manager.selects_replicas, snapshot.topic_names
-    began_ns = _now_ns(requests) if has_quotas else 0
     readers: list[ClientReader] = []
     first_of: dict[tuple[Any, ...], ClientReader] = {}
     for request, (asked, session_id, epoch), cached in requests:
@@ -58,7 +84,6 @@ def serve(broker: BrokerContext, requests: Accepted) -> None:
                 broker.isolation.note_fetch(request, asked.replica_id, asked.max_wait_ms)
             if session_id or epoch != FINAL_EPOCH:
                 if type(found := _session_of(broker, asked, cached, epoch, names)) is ErrorCode:
-                    request.dequeued_ns = request.dequeued_ns or began_ns
                     (call or plain_call(request, broker)).respond(FetchResponse(error_code=found))
                     continue
                 session = found
@@ -81,13 +106,7 @@ def serve(broker: BrokerContext, requests: Accepted) -> None:
             if session is not None:
                 session.give_up()
             fail_request(request, broker, error)
-    share_ns = (_now_ns(requests) - began_ns) // len(requests) if has_quotas else None
-    is_apart = len(requests) > 1 and manager.disks.has_several
-    for reader in readers:
-        if is_apart:  # a read that hangs then keeps no other waiting
-            reader.members[0][0].continue_in_turn(partial(_start_apart, broker, reader, share_ns))
-        else:
-            _start(reader, share_ns)
+    return Reads(readers) if readers else None
 
 
 def _reader_of(broker: BrokerContext, request: Request, asked: FetchSpec, names: Mapping[bytes, str]) -> ClientReader:
@@ -134,29 +153,6 @@ def _session_of(
     return reader
 
 
-def _start(reader: ClientReader, share_ns: int | None) -> None:
-    """Start the fetch of a reader's requests, and note their times.
-
-    With quotas, `share_ns` is the time that each request has taken so far.
-    """
-    members = reader.members
-    now_ns = members[0][0].responder.now_ns
-    if share_ns is not None:
-        began_ns = now_ns() - share_ns
-        for request, _, _ in members:
-            request.dequeued_ns = request.dequeued_ns or began_ns
-    reader.fetch(len(members))
-    if reader.members is members:
-        done_ns = now_ns()
-        for request, _, _ in members:
-            request.local_done_ns = request.local_done_ns or done_ns
-
-
-def _start_apart(broker: BrokerContext, reader: ClientReader, share_ns: int | None) -> None:
-    _start(reader, share_ns)
-    broker.action_queue.run()
-
-
 def _denied(
     broker: BrokerContext, request: Request, asked: FetchSpec, session: SessionReader | None, names: Mapping[bytes, str]
 ) -> frozenset[str]:
@@ -184,11 +180,6 @@ def _is_repair(broker: BrokerContext, request: Request, asked: FetchSpec) -> boo
     """Whether another broker fetches as the debugging replica or as a future one, which a follower serves too."""
     is_replica = asked.replica_id in (DEBUGGING_REPLICA_ID, FUTURE_REPLICA_ID)
     return is_replica and _may_act_as_broker(broker, request, explicit=False)
-
-
-def _now_ns(requests: Accepted) -> int:
-    first, _, _ = requests[0]
-    return first.responder.now_ns()
 
 
 def _client_of(request: Request, asked: FetchSpec) -> ClientMetadata:

@@ -7,7 +7,6 @@ from typing import Any, Final
 from odradek.broker.replication.results import FetchPartitionData, LogReadResult
 from odradek.broker.requests.fetch.subscriptions import Reader, Subscription
 from odradek.broker.requests.fetch_session_cache import PartitionKey
-from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.codec.rows import Row
 
 _new: Final = tuple.__new__
@@ -31,10 +30,8 @@ class Topic:
 class CachedPartition(Subscription):
     """A subscription with what its requests ask for, and what its responses have said."""
 
-    __slots__ = ("data", "encoded", "high_watermark", "key", "log_start_offset", "partition", "result", "row", "topic")
+    __slots__ = ("data", "encoded", "high_watermark", "key", "log_start_offset", "result", "row", "topic")
 
-    partition: TopicPartition
-    """It is set when the partition may be read."""
     row: Row
     """As the request has it. `data` has the same in the form that a read takes."""
     data: FetchPartitionData

@@ -69,12 +69,13 @@ class OldResponses(Responses):
     ) -> None:
         offsets = [each.data.fetch_offset for each, _ in outcomes]  # the first response lets the reader go on
         for member in members:
+            request, _, _ = member
             own, unconverted = outcomes.copy(), []
             for index, (each, result) in enumerate(outcomes):
                 if result.error:
                     continue
                 config = self._config_of(tp := each.partition)
-                if error := self._check(member[0], result, tp, config):
+                if error := self._check(request, result, tp, config):
                     own[index] = each, LogReadResult(error)
                 elif config is not None and result.size and self.version < FIRST_VERSION_OF_MAGIC_2:
                     own[index] = each, (mine := copy(result))

@@ -90,8 +90,7 @@ def parse_once(seen: dict[tuple[int, bytes, bytes], FetchSpec], request: Request
         frame = bytes(frame)
     at = len(frame) if version < 7 else start + (17 if version < 15 else 13)
     if (asked := seen.get(key := (version, frame[start:at], frame[at + 8 :]))) is None:
-        parsed = parse(request, max_entries)
-        seen[key] = parsed[0]
+        seen[key], _, _ = parsed = parse(request, max_entries)
         return parsed
     asked.is_shared = True
     session_id, epoch = (0, FINAL_EPOCH) if version < 7 else _SESSION(frame, at)

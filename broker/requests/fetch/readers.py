@@ -150,7 +150,7 @@ class ClientReader(Reader[CachedPartition]):
             wanted = topic.wanted[number] = CachedPartition(self, self.last_rank, topic, number)
             self._judged = topic.standing = None
         elif wanted.entry is not None:
-            wanted.entry = wanted.entry[0], data
+            wanted.entry = wanted.partition, data
             self.marked[wanted] = None
         wanted.row, wanted.data = row, data
         return wanted

@@ -107,7 +107,8 @@ class Responses:
                     continue
                 error, session_id, sent = session.settle(outcomes)
                 if frames and not error:
-                    frames.append([self._readdressed(frames[0][0], request.header.correlation_id, session_id)])
+                    (first,) = frames[0]
+                    frames.append([self._readdressed(first, request.header.correlation_id, session_id)])
                     requests.append(request)
                     continue
                 topics, errors = self._rows(request, sent, layout)
@@ -162,7 +163,7 @@ class Responses:
                 errors.append(error)
             aborted = result.aborted_transactions
             row = (
-                each.key[2], error, result.high_watermark, result.last_stable_offset, result.log_start_offset,
+                each.key.partition, error, result.high_watermark, result.last_stable_offset, result.log_start_offset,
                 result.diverging_epoch, leader, None, list(map(_ABORTED, aborted)) if aborted else (),
                 result.preferred_read_replica, records,
             )  # fmt: skip
@@ -226,7 +227,7 @@ def encode_empty(version: int, wanted: CachedPartition, result: LogReadResult) -
     """A partition's part of a response, while its reader is at the end."""
     offsets = result.high_watermark, result.last_stable_offset, result.log_start_offset
     return element_encoder(FetchResponse, PartitionData, version)(
-        (wanted.key[2], _NONE, *offsets, None, None, None, (), -1, b"")
+        (wanted.key.partition, _NONE, *offsets, None, None, None, (), -1, b"")
     )
 
 

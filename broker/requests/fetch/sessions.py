@@ -143,7 +143,8 @@ class SessionReader(ClientReader):
 
     def _own(self, wanted: CachedPartition) -> CachedPartition:
         """This session's subscription to the same partition."""
-        return self.topics[wanted.key[self.uses_topic_ids]].wanted[wanted.key[2]]
+        name, topic_id, number = wanted.key
+        return self.topics[topic_id if self.uses_topic_ids else name].wanted[number]
 
     def settle(self, outcomes: Sequence[tuple[CachedPartition, LogReadResult]]) -> Settled:
         """Record these results as known to the fetcher, and return those that the response has to name.
@@ -193,4 +194,5 @@ def _is_known(wanted: CachedPartition, result: LogReadResult) -> bool:
 
 
 def _rank(outcome: tuple[CachedPartition, LogReadResult]) -> int:
-    return outcome[0].rank
+    wanted, _ = outcome
+    return wanted.rank

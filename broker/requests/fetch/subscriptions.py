@@ -50,7 +50,10 @@ class Manager(Replicas, Protocol):
 class Subscription:
     """One partition of a reader. A follower's is also the `Rest` of its `RemoteReplica`."""
 
-    __slots__ = ("changes", "entry", "left_ms", "place", "rank", "reader", "watchers")
+    __slots__ = ("changes", "entry", "left_ms", "partition", "place", "rank", "reader", "watchers")
+
+    partition: TopicPartition
+    """It is set before the subscription gets an entry."""
 
     def __init__(self, reader: Reader[Any], rank: int) -> None:
         self.reader = reader
@@ -70,8 +73,8 @@ class Subscription:
         reader = self.reader
         reader.marked[self] = None
         reader.mark_count += 1
-        if not reader.is_completed and (entry := self.entry) is not None:
-            reader.purgatory.make_due(reader, entry[0])
+        if not reader.is_completed and self.entry is not None:
+            reader.purgatory.make_due(reader, self.partition)
 
     def note(self) -> None:
         self.reader.marked[self] = None
@@ -172,7 +175,7 @@ class Reader(ReusableOperation, Generic[S]):
                     if is_progress and each.left_ms is None:
                         each.left_ms = self.fetched_ms
                     if each not in each.watchers:
-                        self.watch(each, entry[0])
+                        self.watch(each)
                     read.append(each)
                     entries.append(entry)
             if is_progress:
@@ -188,8 +191,8 @@ class Reader(ReusableOperation, Generic[S]):
             self.marked.update(dict.fromkeys(chosen))
             self.fail(error)
 
-    def watch(self, subscription: Subscription, tp: TopicPartition) -> None:
-        if type(partition := self.manager.partitions.slots.get(tp)) is Partition:
+    def watch(self, subscription: Subscription) -> None:
+        if type(partition := self.manager.partitions.slots.get(subscription.partition)) is Partition:
             changes, to_end = partition.changes, self.params.isolation is _LOG_END
             changes.watch(subscription, to_end)
             subscription.changes, subscription.watchers = changes, changes.of_end if to_end else changes.of_committed
@@ -284,7 +287,7 @@ class Reader(ReusableOperation, Generic[S]):
         for each in list(self.marked):
             if (entry := each.entry) is not None:
                 if each not in each.watchers:
-                    self.watch(each, entry[0])
+                    self.watch(each)
                 places.append((entry, each.place))
         return has_enough(self.manager, self.params, places)
 
@@ -319,14 +322,20 @@ def _choose_downloads(params: FetchParams, results: Sequence[LogReadResult]) -> 
 def has_enough(
     replicas: Replicas, params: FetchParams, places: Iterable[tuple[FetchEntry, LogOffsetMetadata | None]]
 ) -> bool:
-    """Whether `min_bytes` could be read from these places on, or anything has happened that the fetcher should know."""
+    """Whether a waiting fetch should respond. That is so in these cases, which the branches cite:
+
+    A. `min_bytes` can be read from these places on.
+    B. A partition would get an error: its disk or its leader has failed, or its leader has changed.
+    C. A log has been truncated below the fetch offset, or has diverged from the fetcher's.
+    D. A place is no longer in the segment that the limit is in.
+    """
     partitions, accumulated = replicas.partitions, 0
     for (tp, data), start in places:
         if start is None or start.message_offset < 0:
             continue
         if partitions.availability.disks.is_blocking:
             if (admission := partitions.availability.admit(Use.READ, tp)) is REFUSE:
-                return True  # the fetch gets an error for the partition
+                return True  # B
             if admission is not GO:
                 continue
         slot = partitions.slots.get(tp)
@@ -343,29 +352,29 @@ def has_enough(
                     continue
                 is_any_enough = params.min_bytes <= 1 <= data.max_bytes
                 if limit > start.message_offset and is_any_enough and not replicas.traffic.holds_back(params, tp):
-                    return True
+                    return True  # A
             partition = partitions.get_or_raise(tp)
             with partition.lock:
                 log = partition.local_log(data.current_leader_epoch, require_leader=requires_leader(params, data))
                 end = log.read_limit(params.isolation)
                 if start.message_offset > log.log_end_offset:
-                    return True  # truncated below the fetch offset: the fetcher has to know
+                    return True  # C
                 if data.last_fetched_epoch >= 0 and find_divergence(log, data) is not None:
-                    return True
+                    return True  # C
         except ApiError as error:
             if error.code is ErrorCode.UNKNOWN_LEADER_EPOCH:
                 continue
-            return True
+            return True  # B
         except StorageError:  # in the search for the limit's place; the read reports it for this partition alone
-            return True
+            return True  # B
         # A consumer can be ahead of the limit, since a follower learns the high watermark after its leader.
         if start.message_offset >= end.message_offset or replicas.traffic.holds_back(params, tp):
             continue
         if start.segment_base_offset != end.segment_base_offset:
             # An older segment can be read to its end at once; a place in files that are there no more (the replica
             # has moved to another log directory) has to be looked up again.
-            return True
+            return True  # D
         accumulated += min(end.relative_position - start.relative_position, data.max_bytes)
         if accumulated >= params.min_bytes:
-            return True
+            return True  # A
     return accumulated >= params.min_bytes

@@ -7,13 +7,13 @@ from typing import Final
 
 from odradek.broker.monitoring.logging.request_log import traced_fields
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.contract import Awaited, Budget
+from odradek.broker.requests.contract import Budget, LogWork, Waiting
 from odradek.broker.requests.failures import fail_request
 from odradek.broker.requests.produce.admission import Produce
 from odradek.broker.requests.produce.overtaking import note_refusal
 from odradek.broker.requests.produce.responses import respond
 from odradek.broker.requests.produce.verification import wait_for_verification
-from odradek.broker.requests.quota_call import is_limited, share_time
+from odradek.broker.requests.quota_call import is_limited
 from odradek.broker.requests.read_ahead import Terms
 from odradek.log.producers.entry import NUM_BATCHES_TO_RETAIN
 from odradek.log.records.append_types import AppendOrigin
@@ -25,32 +25,49 @@ _PARTITION_BYTES: Final = 3 << 10
 """An estimate of a partition's outcome, its wait in the purgatory, and its part of the response."""
 
 
-def append(
-    broker: BrokerContext, budget: Budget, began_ns: int, admitted: list[Produce]
-) -> list[tuple[Request, Awaited]]:
-    """Do all that may wait for a disk or for the lock of a log. `began_ns` is 0 without quotas."""
-    replicas, ready, unfinished = broker.replica_manager, [], []
-    try:
-        for produce in admitted:
-            try:
-                if produce.transactional and (cause := wait_for_verification(broker, produce)) is not None:
-                    unfinished.append((produce.request, cause))
-                else:
-                    ready.append(produce)
-            except Exception as error:
-                fail_request(produce.request, broker, error)
-        waits = replicas.appender.append(ready, _CLIENT)
-        if began_ns:
-            share_time([produce.request for produce in ready], began_ns)
-        for produce in ready:
-            if produce.has_failed:
-                _note_failures(produce)
-            if produce.waiting or produce.request.is_ahead:  # the latter's response waits for earlier ones
-                _begin_wait(broker, budget, produce)
-        replicas.appender.await_replicas(ready, waits, partial(respond, broker))
-    finally:
-        replicas.drains.admitted.difference_update(admitted)  # only now can a drain find them in the purgatory
-    return unfinished
+class Appends(LogWork[Produce]):
+    """The admitted Produce requests of a group."""
+
+    __slots__ = ("_broker", "_budget")
+
+    def __init__(self, broker: BrokerContext, budget: Budget, admitted: list[Produce]) -> None:
+        self._broker = broker
+        self._budget = budget
+        self.admitted = admitted
+
+    def serve(self, step: list[Produce]) -> Waiting:
+        """Append the requests, and return those that wait for a verification instead."""
+        broker, ready, unverified = self._broker, [], []
+        replicas = broker.replica_manager
+        try:
+            for produce in step:
+                try:
+                    if produce.transactional and (cause := wait_for_verification(broker, produce)) is not None:
+                        unverified.append((produce.request, cause))
+                    else:
+                        ready.append(produce)
+                except Exception as error:
+                    fail_request(produce.request, broker, error)
+            waits = replicas.appender.append(ready, _CLIENT)
+            for produce in ready:
+                if produce.has_failed:
+                    _note_failures(produce)
+                if produce.waiting or produce.request.is_ahead:  # the latter's response waits for earlier ones
+                    _begin_wait(broker, self._budget, produce)
+            replicas.appender.await_replicas(ready, waits, partial(respond, broker))
+        finally:
+            replicas.drains.admitted.difference_update(step)  # only now can a drain find them in the purgatory
+        return unverified
+
+    def requests_of(self, each: Produce) -> list[Request]:
+        return [each.request]
+
+    def directories_of(self, each: Produce) -> frozenset[str]:
+        return frozenset([log.parent_dir for route in each.batches if (log := route.log) is not None])
+
+    def withdraw(self, step: list[Produce]) -> bool:
+        self._broker.replica_manager.drains.admitted.difference_update(step)
+        return True
 
 
 def _note_failures(produce: Produce) -> None:

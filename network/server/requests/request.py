@@ -176,7 +176,7 @@ class Request:
         self.local_done_ns = 0
         self.used_ns = 0
         self.group: tuple[int, int] | None = None
-        """When its group was taken, and how many requests that has. Only quotas need this."""
+        """Since when it shares its time with others, and among how many requests. Only quotas need this."""
         self.response_ready_ns = 0
         self.response_dequeued_ns = 0
         self.throttle_time_ms = 0
@@ -225,14 +225,17 @@ class Request:
 
     def end_pass(self) -> None:
         """Keep the time used so far, after a pass that has left the request unfinished."""
-        self.used_ns = self.local_ns()
+        self.used_ns, self.group = self.local_ns(), None
 
     def local_ns(self) -> int:
-        """The time of its passes so far. In its first group it has an equal share, unless a handler knows better."""
+        """The time of its passes so far. In its first group it has an equal share."""
         if self.dequeued_ns:
             is_done = self.local_done_ns >= self.dequeued_ns
             return (self.local_done_ns if is_done else self.responder.now_ns()) - self.dequeued_ns
-        return 0 if self.group is None else (self.responder.now_ns() - self.group[0]) // self.group[1]
+        if self.group is None:
+            return self.used_ns
+        began_ns, count = self.group
+        return self.used_ns + ((self.local_done_ns or self.responder.now_ns()) - began_ns) // count
 
     def drop_body(self, written: Iterable[WrittenPartition], shown: object) -> None:
         """Free the bytes of a request that has taken effect, and keep only these."""

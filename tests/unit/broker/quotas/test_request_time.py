@@ -6,8 +6,10 @@ import pytest
 
 from benchmarks import request_path
 from odradek.broker.api import produce
+from odradek.broker.requests.fetch import subscriptions
 from odradek.broker.requests.produce import appending, conversion
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.network.server.reactor.turn import Turn
 from odradek.network.server.requests.handler_pool import run_request
 from odradek.network.server.requests.metrics import parts_ns
@@ -158,3 +160,74 @@ def test_without_quotas_a_verification_is_not_time_in_the_queue(timed, monkeypat
     cause.end()
     timed.client.response()
     assert parts_ns(timed.request, CLOCK.monotonic_ns(), MS)[:2] == (0, WAIT_MS + 2 * CHECK_MS)
+
+
+@pytest.fixture
+def topic(broker):
+    create_topic(broker, name := fresh_name())
+    return name
+
+
+@pytest.fixture
+def charged_ms(broker, topic, monkeypatch):
+    """What the quota has been charged since the topic's creation, by client id."""
+    charged = {}
+    monkeypatch.setattr(request_path, "CLOCK", CLOCK)
+    monkeypatch.setattr(broker, "reader", request_path.DrivenConnection(broker.server))
+
+    def record(user, client, percent):
+        charged[client] = round(percent * 10)
+        return 0
+
+    monkeypatch.setattr(broker.context.quotas.request, "record", record)
+    return charged
+
+
+def in_one_turn(broker, version, **messages):
+    clients = [broker.client() for _ in messages]
+    for client, (name, message) in zip(clients, messages.items(), strict=True):
+        client.send(message, version, name)
+    broker.turn(*clients)
+    for client in clients:
+        client.response()
+
+
+def slowed(function, ms_of):
+    return lambda *given: CLOCK.advance(ms_of(*given)) or function(*given)
+
+
+def test_the_writes_of_a_group_share_its_checks_and_its_append(broker, topic, charged_ms, monkeypatch):
+    appender = broker.context.replica_manager.appender
+    monkeypatch.setattr(produce, "admit", slowed(produce.admit, lambda *_: CHECK_MS))
+    monkeypatch.setattr(appender, "append", slowed(appender.append, lambda *_: 100))
+    write = produce_request(topic, batch([b"v"]))
+    in_one_turn(broker, 11, one=write, other=write)
+    assert charged_ms == {"one": CHECK_MS + 50, "other": CHECK_MS + 50}
+
+
+def test_each_fetch_of_a_group_pays_for_its_own_read(broker, topic, charged_ms, monkeypatch):
+    def fetch(max_bytes):
+        wanted = FetchTopic(topic=topic, partitions=[FetchPartition(partition=0, partition_max_bytes=max_bytes)])
+        return FetchRequest(replica_id=-1, max_bytes=max_bytes, topics=[wanted])
+
+    read = slowed(subscriptions.read_entries, lambda manager, selector, params, *_: params.max_bytes)
+    monkeypatch.setattr(subscriptions, "read_entries", read)
+    in_one_turn(broker, 11, large=fetch(900), small=fetch(10))
+    assert charged_ms == {"large": 900, "small": 10}
+
+
+def test_a_write_that_waits_in_its_step_is_charged_its_first_pass(broker, topic, charged_ms, monkeypatch):
+    cause, clients = Cause(), [broker.client(), broker.client()]
+    causes = iter([cause])
+    monkeypatch.setattr(broker.context.replica_manager.disks, "has_several", True)
+    monkeypatch.setattr(produce, "admit", slowed(produce.admit, lambda *_: CHECK_MS))
+    monkeypatch.setattr(appending, "wait_for_verification", lambda *_: next(causes, None))
+    transactional = batch([b"v"], producer_id=5, producer_epoch=0, base_sequence=0, transactional=True)
+    clients[0].send(produce_request(topic, transactional), 11, "waiting")
+    clients[1].send(produce_request(topic, batch([b"v"])), 11, "plain")
+    broker.turn(*clients)
+    CLOCK.advance(WAIT_MS)
+    cause.end()
+    for client in clients:
+        client.response()
+    assert charged_ms == {"waiting": 2 * CHECK_MS, "plain": CHECK_MS}

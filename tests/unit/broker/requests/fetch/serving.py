@@ -82,7 +82,9 @@ class Server(LeadingBroker):
 
     def ask(self, *asked):
         """Each is a `Link`, a request and its version. They come in one turn."""
-        assert not handle(self.context, [request_of(*each) for each in asked], POOL)
+        unfinished, reads = handle(self.context, [request_of(*each) for each in asked], POOL)
+        assert not unfinished
+        assert reads is None or not reads.serve(reads.admitted)
         self.settle()
 
 

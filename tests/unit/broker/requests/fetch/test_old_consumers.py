@@ -17,6 +17,7 @@ from odradek.broker.replication.results import FetchPartitionData, LogReadResult
 from odradek.broker.requests.conversion_queue import Failed, Job, run_at_once
 from odradek.broker.requests.fetch.old_consumers import OldResponses
 from odradek.broker.requests.fetch.responses import NO_SESSION
+from odradek.broker.requests.fetch_session_cache import PartitionKey
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.log.files.file_range import LogFileRange, OpenFile
 from odradek.log.partition.down_conversion import convert_here
@@ -91,7 +92,9 @@ class Fetched:
         topic = SimpleNamespace(name="t", id=b"")
         outcomes: Any = [
             (
-                SimpleNamespace(key=("t", b"", n), partition=TopicPartition("t", n), topic=topic, data=data),
+                SimpleNamespace(
+                    key=PartitionKey("t", b"", n), partition=TopicPartition("t", n), topic=topic, data=data
+                ),
                 LogReadResult(records=each),
             )
             for n, each in enumerate(self.ranges)
