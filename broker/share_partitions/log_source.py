@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from typing import NamedTuple, Protocol
@@ -25,20 +25,15 @@ from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.offset_lookup import EARLIEST_TIMESTAMP, LATEST_TIMESTAMP
 from odradek.log.records.batch import (
     CONTROL_MASK,
-    HEADER,
-    HEADER_SIZE,
-    LOG_OVERHEAD,
     MAX_INT32,
-    MIN_COUNTED_SIZE,
     TRANSACTIONAL_MASK,
 )
+from odradek.log.records.headers import walk_headers
 from odradek.log.records.visibility import is_hidden
 from odradek.log.segments.txn_index import AbortedTxn
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
 
-_CHUNK_BYTES = 8192
-"""Read at a time: many headers of small batches, and little of the records of a large one."""
 _MIN_READ_BYTES, _MAX_READ_BYTES = 32 << 10, 1 << 20
 """Of a first attempt. A fetch may allow far more bytes than its records have, and all that is read is checked."""
 _KEPT_NS = 20_000_000
@@ -280,15 +275,6 @@ class LogSource:
         return latest if found is None else found.offset
 
 
-class _Header(NamedTuple):
-    first_offset: int
-    last_offset: int
-    end_position: int
-    attributes: int
-    producer_id: int
-    is_empty: bool = False
-
-
 def span_of(
     records: LogFileRange | MemoryRange,
     first: int,
@@ -307,12 +293,13 @@ def span_of(
         sorted((txn.first_offset, txn.producer_id) for txn in aborted if txn.last_offset >= first) if aborted else []
     )
     open_ids: set[int] = set()
-    for batch in _headers(records, first):
-        if batch.end_position > max_bytes and (following > first or not is_first):
+    for batch in walk_headers(partial(_read, records), 0, records.size, "the records that were read"):
+        end_position = batch.position + batch.size
+        if end_position > max_bytes and (following > first or not is_first):
             break
-        if batch.first_offset > following:
-            _skip(skipped, following, batch.first_offset - 1)
-            following = batch.first_offset
+        if batch.offset > following and batch.magic >= 2:  # an old format does not tell where its batch begins
+            _skip(skipped, following, batch.offset - 1)
+            following = batch.offset
         is_control, is_transactional = batch.attributes & CONTROL_MASK != 0, batch.attributes & TRANSACTIONAL_MASK != 0
         if (
             is_hidden(waiting, open_ids, batch.last_offset, batch.producer_id, is_control, is_transactional)
@@ -322,7 +309,7 @@ def span_of(
         elif following > last:
             break
         else:
-            size = batch.end_position
+            size = end_position
         following = batch.last_offset + 1
         if size and following > last:
             break
@@ -337,26 +324,7 @@ def _skip(skipped: list[tuple[int, int]], first: int, last: int) -> None:
     skipped.append((first, last))
 
 
-def _headers(records: LogFileRange | MemoryRange, first: int) -> Iterator[_Header]:
-    """The whole batches of the range. One of an old format names only its last offset, so it has no gap before it."""
-    chunk, chunk_position, position, length = b"", 0, 0, 0
-    while position < records.size:
-        if position + HEADER_SIZE > chunk_position + len(chunk):
-            # One header is enough for a fetch of one batch, and while batches are larger than a chunk.
-            size = min(_CHUNK_BYTES if 0 < length < _CHUNK_BYTES else HEADER_SIZE, records.size - position)
-            if type(records) is MemoryRange:
-                chunk = records.read_at(position, size).ljust(HEADER_SIZE, b"\0")
-            else:
-                chunk = pread_fully(records.fd, size, records.position + position).ljust(HEADER_SIZE, b"\0")
-            chunk_position = position
-        fields = HEADER.unpack_from(chunk, position - chunk_position)
-        offset, length, _, magic, _, attributes, last_delta, _, _, producer_id, _, _, count = fields
-        if records.size - position < LOG_OVERHEAD + max(length, MIN_COUNTED_SIZE):
-            return
-        if length < MIN_COUNTED_SIZE:
-            raise CorruptRecordError(f"the record batch at offset {offset} has an invalid size of {length} bytes")
-        position += LOG_OVERHEAD + length
-        if magic < 2:
-            yield _Header(first, offset, position, 0, -1)
-        else:
-            yield _new(_Header, (offset, offset + last_delta, position, attributes, producer_id, not count))
+def _read(records: LogFileRange | MemoryRange, size: int, position: int, needed: int) -> bytes:
+    if isinstance(records, MemoryRange):
+        return records.read_at(position, size)
+    return pread_fully(records.fd, size, records.position + position)

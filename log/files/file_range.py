@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from odradek.log.files.handles import pread_fully
+from odradek.log.files.read_errors import read_at
 from odradek.platform.disk import watched_close
 
 Piece = tuple[memoryview, object]
@@ -26,6 +27,10 @@ class OpenFile:
 
     def __init__(self, fd: int) -> None:
         self.fd = fd
+
+    def read_at(self, size: int, position: int, needed: int) -> bytes:
+        """See `read_errors.read_at`."""
+        return read_at(self.fd, size, position, needed)
 
     def __del__(self) -> None:
         # The module may be half torn down at interpreter exit.

@@ -30,10 +30,10 @@ from odradek.log.files.spare_descriptors import opened_with_spare
 from odradek.log.journal.layout import ANCHOR_BYTES, JOURNAL_FILE, Content, Head, Piece, read_journal
 from odradek.log.journal.link import JournalLink, read_link, write_link
 from odradek.log.journal.writer import store_head
-from odradek.log.records.batch import LOG_OVERHEAD, MAGIC_OFFSET
+from odradek.log.records.batch import LOG_OVERHEAD, MAGIC_OFFSET, MIN_SIZE_FOR_MAGIC
 from odradek.log.records.checksum import crc32c
 from odradek.log.recovery.last_run import read_losses, write_losses
-from odradek.log.segments.file_records import HEADER_TO_MAGIC, parse_batch
+from odradek.log.segments.file_records import parse_batch
 from odradek.platform.disk import full_sync, watched
 from odradek.platform.files import fs
 from odradek.reporting.plurals import counted
@@ -127,9 +127,9 @@ def _continues_segment(directory: str, piece: Piece) -> bool:
 def _has_other_batch(found: memoryview, data: bytes) -> bool:
     """Whether an intact batch of other content lies where one of `data` belongs. No torn write leaves that."""
     at = 0
-    while at + HEADER_TO_MAGIC <= len(found):
+    while at + MIN_SIZE_FOR_MAGIC <= len(found):
         own, other = (int.from_bytes(each[at + 8 : at + LOG_OVERHEAD]) + LOG_OVERHEAD for each in (data, found))
-        if other > HEADER_TO_MAGIC and found[at + MAGIC_OFFSET : at + other] != data[at + MAGIC_OFFSET : at + own]:
+        if other > MIN_SIZE_FOR_MAGIC and found[at + MAGIC_OFFSET : at + other] != data[at + MAGIC_OFFSET : at + own]:
             with suppress(CorruptRecordError):
                 parse_batch(found[at : at + other]).ensure_valid()
                 return True

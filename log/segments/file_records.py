@@ -1,8 +1,4 @@
-"""The `.log` file of one segment: appending bytes, walking batches, handing out ranges.
-
-Nothing here decodes a record. Batches are walked by the fields that every format has at the same place: offset at 0,
-size at 8, magic at 16; and, from magic 2 on, the last offset delta at 23.
-"""
+"""The `.log` file of one segment: appending bytes, walking batches, handing out ranges. Nothing decodes a record."""
 
 from __future__ import annotations
 
@@ -12,14 +8,22 @@ import errno
 import os
 from collections.abc import Callable, Iterator
 from struct import Struct
-from typing import ClassVar, NamedTuple
+from typing import ClassVar
 
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.file_range import LogFileRange, MemoryRange, OpenFile
 from odradek.log.files.handles import MovableFile, pwrite_fully, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within
 from odradek.log.files.read_errors import read_at
-from odradek.log.records.batch import MAGIC_OFFSET, RecordBatch
+from odradek.log.records.batch import (
+    HEADER_SIZE,
+    LOG_OVERHEAD,
+    MAGIC_OFFSET,
+    MIN_COUNTED_SIZE,
+    MIN_SIZE_FOR_MAGIC,
+    RecordBatch,
+)
+from odradek.log.records.headers import BatchHeader, walk_headers
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.segments.header_checks import check_batches
 from odradek.platform import IS_WINDOWS
@@ -27,27 +31,11 @@ from odradek.platform.disk import full_sync, watched, watched_read
 from odradek.platform.files import fs
 from odradek.platform.traced_lock import TracedLock
 
-LOG_OVERHEAD = 12
-HEADER_TO_MAGIC = 17
-MIN_RECORD_SIZE = 14
 MAX_FILE_SIZE = 0x7FFFFFFF
-_SCAN_BYTES = 8192
 _READ_BYTES = 1 << 20
-_BELOW_ANY_OFFSET = -(1 << 64)
 
 _INT = Struct(">i")
-_FIELDS = Struct(">qiiB6xi")
-"""Base offset, length, leader epoch, magic and last offset delta."""
 _Range = Callable[["FileRecords", int, int], LogFileRange | MemoryRange]
-
-
-class BatchPosition(NamedTuple):
-    """Where a batch lies: its first field (base offset; in magic 0 and 1 the last offset), position and whole size."""
-
-    offset: int
-    last_offset: int
-    position: int
-    size: int
 
 
 class FileRecords(MovableFile):
@@ -169,43 +157,17 @@ class FileRecords(MovableFile):
     """A client decides for how long a response is kept, and on Windows an open file keeps its topic from being deleted.
     So there the range is read at once."""
 
-    def find(self, target: int, start: int = 0) -> BatchPosition | None:
+    def find(self, target: int, start: int = 0) -> BatchHeader | None:
         """The first batch at or behind position `start` whose last offset is >= `target`."""
-        return next(self._walk(target, start, self.size, _SCAN_BYTES), None)
+        return next(walk_headers(self.open().read_at, start, self.size, self.path, target), None)
 
-    def batch_at(self, position: int) -> BatchPosition | None:
+    def batch_at(self, position: int) -> BatchHeader | None:
         """The batch that starts at `position`, None at the end."""
-        return next(self.walk(position, scan_bytes=64), None)
+        return next(walk_headers(self.open().read_at, position, self.size, self.path, chunk_bytes=HEADER_SIZE), None)
 
-    def walk(self, start: int = 0, end: int | None = None, *, scan_bytes: int = _SCAN_BYTES) -> Iterator[BatchPosition]:
-        """Positions of the whole batches in [start, end), reading only headers.
-
-        Ends silently at an incomplete batch. Raises `CorruptRecordError` if a size field is impossible.
-        """
-        return self._walk(_BELOW_ANY_OFFSET, start, self.size if end is None else end, scan_bytes)
-
-    def _walk(self, target: int, position: int, end: int, scan_bytes: int) -> Iterator[BatchPosition]:
-        """`walk` without the batches that end below the offset `target`."""
-        file = self.open()
-        while end - position > HEADER_TO_MAGIC:
-            chunk = read_at(file.fd, min(scan_bytes, end - position), position, _FIELDS.size)
-            at, limit = 0, len(chunk) - _FIELDS.size
-            if limit < 0:
-                if len(chunk) <= HEADER_TO_MAGIC or chunk[MAGIC_OFFSET] >= 2:
-                    return
-                chunk, limit = chunk.ljust(_FIELDS.size, b"\0"), 0  # a message of an old format can be shorter
-            while at <= limit:
-                offset, length, _, magic, delta = _FIELDS.unpack_from(chunk, at)
-                if length < MIN_RECORD_SIZE:
-                    raise CorruptRecordError(f"invalid size field {length} at position {position + at} of {self.path}")
-                size = length + LOG_OVERHEAD
-                last = offset + delta if magic >= 2 else offset
-                if last >= target:
-                    if position + at + size > end:
-                        return
-                    yield BatchPosition(offset, last, position + at, size)
-                at += size
-            position += at
+    def walk(self, start: int = 0, end: int | None = None) -> Iterator[BatchHeader]:
+        """The headers of the whole batches in [start, end), as `walk_headers` yields them."""
+        yield from walk_headers(self.open().read_at, start, self.size if end is None else end, self.path)
 
     def check_order(
         self,
@@ -237,12 +199,12 @@ class FileRecords(MovableFile):
             end = self.size
         position = start
         chunk_start, chunk = start, memoryview(b"")
-        while end - position > HEADER_TO_MAGIC:
+        while end - position > MIN_SIZE_FOR_MAGIC:
             at = position - chunk_start
-            need = HEADER_TO_MAGIC
+            need = MIN_SIZE_FOR_MAGIC
             if at + need <= len(chunk):
                 length = _INT.unpack_from(chunk, at + 8)[0]
-                if length < MIN_RECORD_SIZE:
+                if length < MIN_COUNTED_SIZE:
                     raise CorruptRecordError(f"invalid size field {length} at position {position} of {self.path}")
                 need = length + LOG_OVERHEAD
                 if position + need > end:

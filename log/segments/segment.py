@@ -29,9 +29,10 @@ from odradek.log.files.names import (
 from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.log.files.read_errors import read_at
 from odradek.log.records.batch import HEADER_SIZE, MAGIC_OFFSET
+from odradek.log.records.headers import BatchHeader
 from odradek.log.segments.batch_scan import Intact, intact_in
 from odradek.log.segments.checked import CheckedRanges
-from odradek.log.segments.file_records import BatchPosition, FileRecords
+from odradek.log.segments.file_records import FileRecords
 from odradek.log.segments.offset_index import OffsetIndex
 from odradek.log.segments.time_index import TimeIndex, TimestampOffset
 from odradek.log.segments.txn_index import AbortedTxn, TransactionIndex
@@ -342,7 +343,7 @@ class LogSegment:
         found = self._search(offset)
         return None if found is None else found.position
 
-    def _search(self, offset: int, start: int | None = None) -> BatchPosition | None:
+    def _search(self, offset: int, start: int | None = None) -> BatchHeader | None:
         size, found = self.records.size, self.translate_offset(offset, start)
         if found is None or found.offset > offset:
             self.check_around(offset, size if found is None else found.position)
@@ -388,7 +389,7 @@ class LogSegment:
         start = max((each.stop for each in self.broken if each.stop <= position), default=0)
         return range(start, min([self.size, *(each.start for each in self.broken if each.stop > position)]))
 
-    def translate_offset(self, offset: int, start: int | None = None) -> BatchPosition | None:
+    def translate_offset(self, offset: int, start: int | None = None) -> BatchHeader | None:
         """The first batch whose last offset is >= `offset`: a short scan from `start`, where the index points."""
         return self.records.find(offset, self.offset_index.lookup(offset).position if start is None else start)
 

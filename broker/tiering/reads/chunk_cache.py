@@ -16,8 +16,8 @@ from struct import Struct
 from typing import Final, NamedTuple
 from weakref import WeakSet
 
-from odradek.log.records.batch import LOG_OVERHEAD
 from odradek.log.records.checksum import crc32c
+from odradek.log.records.headers import walk_memory
 from odradek.timer.clock import Clock
 
 PROTECTED_MS: Final = 1_000
@@ -31,8 +31,6 @@ MAX_SLICES: Final = 65_536
 _SLICES_OF_CHUNK: Final = 64
 _SLICE: Final = Struct(">qIII")
 _MARK_BYTES: Final = 4096
-_HEAD: Final = Struct(">qi4xb").unpack_from  # offset, length, magic
-_LAST_DELTA: Final = Struct(">23xi").unpack_from
 
 
 class Slice(NamedTuple):
@@ -75,38 +73,27 @@ class CachedChunk:
         """Whether the last fetch that used it reached its end."""
         self.used_ms = -math.inf
         self._marks = [(-1, 0)]
-        """(lowest offset that is not before the batch, its position). Lock-free: the list is replaced in one step."""
+        """Where earlier walks ended: an offset, and where to begin from it on. Lock-free: one step replaces it."""
 
     def batch_at(self, offset: int) -> tuple[int, int]:
         """The position and size of the first batch that ends at or above `offset`. There must be one."""
-        marks, data = self._marks, self.data
-        position = marks[bisect_right(marks, offset, key=itemgetter(0)) - 1][1]
-        added, due = [], marks[-1][1] + _MARK_BYTES
-        while True:
-            last, length, magic = _HEAD(data, position)
-            if magic >= 2:
-                last += _LAST_DELTA(data, position)[0]
-            if last >= offset:
-                break
-            position += LOG_OVERHEAD + length
-            if position >= due:
-                added.append((last + 1, position))
-                due = position + _MARK_BYTES
-        if added:
-            self._marks = marks + added
-        return position, LOG_OVERHEAD + length
+        marks = self._marks
+        after = bisect_right(marks, offset, key=itemgetter(0))
+        _, start = marks[after - 1]
+        found = next(walk_memory(self.data, start, offset))
+        if found.position - start >= _MARK_BYTES:
+            self._marks = [*marks[:after], (min(offset, found.offset), found.position), *marks[after:]]
+        return found.position, found.size
 
     def slices(self, max_bytes: int) -> Iterator[Slice]:
         """Cut the chunk into slices, each of at most `max_bytes` or of one batch."""
-        data, start, position, last = self.data, 0, 0, -1
-        while position < len(data):
-            offset, length, magic = _HEAD(data, position)
-            if position > start and position + LOG_OVERHEAD + length - start > max_bytes:
-                yield Slice(last, start, position - start, crc32c(data[start:position]))
-                start = position
-            last = offset + _LAST_DELTA(data, position)[0] if magic >= 2 else offset
-            position += LOG_OVERHEAD + length
-        yield Slice(last, start, position - start, crc32c(data[start:position]))
+        data, start, last = self.data, 0, -1
+        for batch in walk_memory(data):
+            if batch.position > start and batch.position + batch.size - start > max_bytes:
+                yield Slice(last, start, batch.position - start, crc32c(data[start : batch.position]))
+                start = batch.position
+            last = batch.last_offset
+        yield Slice(last, start, len(data) - start, crc32c(data[start:]))
 
 
 class ChunkCache:

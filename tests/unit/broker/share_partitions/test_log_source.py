@@ -78,7 +78,7 @@ def test_messages_of_an_old_format_have_no_gaps(read):
 
 
 def test_an_impossible_size_is_an_error(read):
-    with pytest.raises(CorruptRecordError, match="invalid size of 0 bytes"):
+    with pytest.raises(CorruptRecordError, match="invalid size field 0 "):
         read(bytes(100), 0, 9)
 
 

@@ -13,6 +13,7 @@ from odradek.log.config import LogConfig
 from odradek.log.errors import LogError, StorageError
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.records.batch import HEADER_SIZE
+from odradek.log.records.headers import BatchHeader
 from odradek.log.records.old_formats import encode_message
 from odradek.log.records.record import Record
 from odradek.log.segments.file_records import FileRecords
@@ -306,7 +307,7 @@ def test_a_search_finds_the_shortest_message_at_the_end_of_a_file(tmp_path: Path
     path = tmp_path / f"{0:020d}.log"
     path.write_bytes(encode_message(0, 0, -1, None, b"value") + encode_message(0, 1, -1, None, b""))
     records = FileRecords(str(path))
-    assert records.find(1) == records.batch_at(31) == (1, 1, 31, 26)
+    assert records.find(1) == records.batch_at(31) == BatchHeader(1, 1, 31, 26, magic=0)
     assert records.find(2) is None
 
 

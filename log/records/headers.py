@@ -1,0 +1,84 @@
+"""Steps from batch to batch by their headers, in a file or in memory. Nothing here decodes a record.
+
+Every format has its offset, its size and its magic at the same place.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from struct import Struct
+from typing import Final, NamedTuple
+
+from odradek.log.errors import CorruptRecordError
+from odradek.log.records.batch import (
+    HEADER_SIZE,
+    LOG_OVERHEAD,
+    MAGIC_OFFSET,
+    MIN_COUNTED_SIZE,
+    MIN_SIZE_FOR_MAGIC,
+    Buffer,
+)
+
+_CHUNK_BYTES: Final = 8192
+"""Read at a time: many headers of small batches, and little of the records of a large one."""
+_BELOW_ANY_OFFSET: Final = -(1 << 64)
+
+_FIELDS: Final = Struct(">qi4xB4xhi16xq6xi").unpack_from
+"""Base offset, length, magic, attributes, last offset delta, producer id and the number of records."""
+_TO_LAST_OFFSET: Final = 27
+_new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
+
+ReadAt = Callable[[int, int, int], Buffer]
+"""Takes a size, a position and how many of those bytes are needed. It returns fewer only if the source ends."""
+
+
+class BatchHeader(NamedTuple):
+    """Where a batch lies, and what it is. One of magic 0 or 1 names only its last offset, which is also `offset`."""
+
+    offset: int
+    last_offset: int
+    position: int
+    size: int
+    magic: int
+    attributes: int = 0
+    producer_id: int = -1
+    is_empty: bool = False
+
+
+def walk_headers(
+    read: ReadAt, position: int, end: int, source: str, target: int = _BELOW_ANY_OFFSET, chunk_bytes: int = _CHUNK_BYTES
+) -> Iterator[BatchHeader]:
+    """Yield the whole batches from `position` to `end`, without those that end below the offset `target`.
+
+    It ends silently at an incomplete batch. Raises `CorruptRecordError`, which names `source`, at an impossible size.
+    """
+    wanted = chunk_bytes
+    while end - position > MIN_SIZE_FOR_MAGIC:
+        chunk = read(min(wanted, end - position), position, HEADER_SIZE)
+        at, limit = 0, len(chunk) - HEADER_SIZE
+        if limit < 0:  # a message of an old format can be shorter than a header
+            if len(chunk) <= MIN_SIZE_FOR_MAGIC or (chunk[MAGIC_OFFSET] >= 2 and len(chunk) < _TO_LAST_OFFSET):
+                return
+            chunk, limit = bytes(chunk).ljust(HEADER_SIZE, b"\0"), 0
+        while at <= limit:
+            offset, length, magic, attributes, delta, producer_id, count = _FIELDS(chunk, at)
+            if length < MIN_COUNTED_SIZE:
+                raise CorruptRecordError(f"invalid size field {length} at position {position + at} of {source}")
+            size = length + LOG_OVERHEAD
+            last = offset + delta if magic >= 2 else offset
+            if last >= target:
+                if position + at + size > end:
+                    return
+                if magic >= 2:
+                    fields = offset, last, position + at, size, magic, attributes, producer_id, not count
+                    yield _new(BatchHeader, fields)
+                else:
+                    yield BatchHeader(offset, last, position + at, size, magic)
+            at += size
+        position += at
+        wanted = chunk_bytes if size < chunk_bytes else HEADER_SIZE
+
+
+def walk_memory(data: memoryview, position: int = 0, target: int = _BELOW_ANY_OFFSET) -> Iterator[BatchHeader]:
+    """`walk_headers` for batches in memory, which it does not copy."""
+    return walk_headers(lambda size, at, _: data[at : at + size], position, len(data), "a buffer", target, len(data))
