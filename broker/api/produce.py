@@ -26,12 +26,13 @@ from odradek.broker.requests.caches.routes import Routes
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import TOO_COSTLY, Admission, Budget, Unfinished
 from odradek.broker.requests.failures import fail_request
-from odradek.broker.requests.produce.admission import Produce, admit
+from odradek.broker.requests.produce.admission import admit
 from odradek.broker.requests.produce.appending import Appends, terms_if_certain
 from odradek.broker.requests.produce.conversion import wait_for_conversion
 from odradek.broker.requests.produce.holding import Gate, gate_of, wait_for_partitions
 from odradek.broker.requests.produce.overtaking import note_refused_request
 from odradek.broker.requests.produce.scans import Scans
+from odradek.broker.requests.produce.state import Produce
 from odradek.broker.requests.read_ahead import has_more
 from odradek.broker.requests.registry import Call, api
 from odradek.log.records import budget as checks

@@ -152,5 +152,7 @@ class Parking:
     def _charge(self, request: Request, cause: Cause) -> int | None:
         """The bytes that the request would count; None if it does not fit."""
         own, size = self._bytes[cause], request.size + REQUEST_BYTES
+        if request.parsed is not None:
+            size += request.parsed.grown_bytes()
         room = (MAX_BYTES - sum(self._bytes.values()) + own) // 2 - own
         return None if self._purgatory is None or (size > room and self.counts[cause]) else min(size, room)

@@ -14,6 +14,7 @@ class _OneFetch(Reader):
             self.widths = ReaderWidths(Counter(tp.topic for tp, _ in entries))
         self._entries = {Subscription(self, rank): entry for rank, entry in enumerate(entries)}
         for each, entry in self._entries.items():
+            each.partition, _ = entry
             each.entry, self.marked[each] = entry, None
 
     def respond(self):

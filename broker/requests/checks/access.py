@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType, authorized_operations
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.server.requests.request import Request
 
 
 def require(call: Call[Any], operation: Operation, resource: ResourceType, name: str) -> None:
@@ -43,3 +45,11 @@ def require_controller(call: Call[Any]) -> None:
     """
     if not call.broker.is_controller:
         raise ApiError(ErrorCode.NOT_CONTROLLER)
+
+
+def may_write(
+    broker: BrokerContext, request: Request, resource: ResourceType, name: str, operation: Operation = Operation.WRITE
+) -> bool:
+    """Authorize a Produce request, which has no `Call`."""
+    request.connection.api_key = request.header.api_key
+    return broker.authorizer.authorize(request.connection, operation, resource, name)

@@ -2,36 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass, field
 from struct import Struct
 from typing import Any, Final
 
 from odradek.broker.replication.leader_appender import refusal_of
-from odradek.broker.replication.results import AppendResult, Write
-from odradek.broker.requests.caches.routes import Route, Routes
+from odradek.broker.replication.results import AppendResult
+from odradek.broker.requests.caches.routes import Route
+from odradek.broker.requests.checks.access import may_write
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import Budget
+from odradek.broker.requests.produce.copies import admit_copy
 from odradek.broker.requests.produce.overtaking import OVERTAKING, overtakes
 from odradek.broker.requests.produce.scans import Scans
-from odradek.broker.requests.produce.verdicts import Verification
-from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.log.config import LogConfig
-from odradek.log.errors import InvalidRecordError, LogError
+from odradek.broker.requests.produce.state import TOPIC_IDS_VERSION, Produce, parsed_of
+from odradek.broker.security.authorization import ResourceType
 from odradek.log.records import budget as checks
-from odradek.log.records.append_types import AppendOrigin, conversion_of, refused, sent_bytes
-from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, LOG_OVERHEAD, Buffer
+from odradek.log.records.append_types import AppendOrigin, conversion_of, refused
+from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, LOG_OVERHEAD
 from odradek.log.records.budget import TooCostlyError
 from odradek.log.records.checked import CheckedBatch
 from odradek.log.records.scan.produced import scan
-from odradek.log.records.traits import EVERYTHING, FIRST_CODEC, MISFRAMED, REBUILT, REFUSED, TRANSACTIONAL
+from odradek.log.records.traits import EVERYTHING, FIRST_CODEC, MISFRAMED, REBUILT, TRANSACTIONAL
 from odradek.log.records.validation.batch_checks import HEADER_FAULTS, apply_rules, check_batch
-from odradek.log.records.validation.copied import check_copied
-from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.produce import ProduceRequest
-from odradek.network.protocol.origin_tags import FILL_ACKS, FILL_PREFIX
-from odradek.network.server.requests.request import ParsedRequest, Request
+from odradek.network.protocol.origin_tags import FILL_ACKS
+from odradek.network.server.requests.request import Request
 
 _CLIENT: Final = AppendOrigin.CLIENT
 _TOPIC: Final = ResourceType.TOPIC
@@ -39,7 +35,6 @@ _DENIED: Final = ErrorCode.TOPIC_AUTHORIZATION_FAILED
 _ADMIN_CLIENT: Final = "__admin_client"
 _ONE_BATCH_VERSION: Final = 3
 _ZSTD, _ZSTD_VERSION = 4, 7
-_TOPIC_IDS_VERSION: Final = 13
 _IS_ZSTD: Final = FIRST_CODEC << _ZSTD
 _LENGTH_AT: Final = 8
 _MAX_COPIED: Final = 4096
@@ -48,69 +43,6 @@ _MAGIC_AND_ATTRIBUTES: Final = Struct(">16xb4xh").unpack_from
 _INT: Final = Struct(">i").unpack_from
 _NO_ROUTES: Final[dict[int, Route]] = {}
 _DECODE: Final = ProduceRequest.decode_rows
-
-Topic = tuple[str, bytes, list[tuple[int, Any]]]
-"""Its name and id as they were sent, and the index and records of each partition."""
-Row = tuple[str | None, int, int, list[Topic]]
-"""The transactional id, acks, timeout in milliseconds, and topics."""
-
-
-@dataclass(slots=True)
-class ParsedProduce(ParsedRequest):
-    """What a Produce request keeps until its next dispatch. All its other checks are repeated."""
-
-    row: Row
-    checked: dict[TopicPartition, tuple[LogConfig, CheckedBatch]] = field(default_factory=dict)
-    """A batch stays valid while its log has these settings."""
-    verification: Verification | None = None
-    """It counts only in the dispatch that follows it."""
-
-
-class Produce(Write):
-    """One dispatch of a request.
-
-    `topics` has the name, id and routes that the response lists. `transactional` has the records that belong to a
-    transaction, and `costly` those whose check has exceeded the budget.
-    """
-
-    __slots__ = ("costly", "request", "row", "sent_topics", "topics", "transactional", "transactional_id")
-
-    def __init__(self, request: Request, row: Row) -> None:
-        self.transactional_id, acks, timeout_ms, topics = row
-        Write.__init__(self, acks, timeout_ms)
-        self.request = request
-        self.row = row
-        self.sent_topics = topics if len(topics) < 2 else _each_topic_once(topics)
-        self.topics: list[tuple[str, bytes, list[Route]]] = []
-        self.transactional: dict[Route, Any] = {}
-        self.costly: dict[Route, Any] = {}
-
-    def sent(self) -> Iterator[tuple[str | bytes, Route, Any]]:
-        """Each partition's topic as the request names it, its route, and its records."""
-        has_ids = self.request.header.api_version >= _TOPIC_IDS_VERSION
-        for (name, topic_id, routes), (_, _, partitions) in zip(self.topics, self.sent_topics, strict=True):
-            for route, records in zip(routes, dict(partitions).values(), strict=True):
-                yield topic_id if has_ids else name, route, records
-
-    def keep(self) -> ParsedProduce:
-        """Prepare the request for a wait or for the pool, so that it is neither parsed nor decompressed again."""
-        kept = parsed_of(self.request) or ParsedProduce(self.row)
-        self.request.parsed, kept.verification = kept, None
-        for route, batch in self.batches.items():
-            if not batch.traits & REFUSED:
-                kept.checked[route.tp] = route.config, batch
-        return kept
-
-    def keep_within_its_size(self) -> None:
-        """`keep` for the parking and the pool's queue, whose bounds count only what was sent."""
-        checked = self.keep().checked
-        for tp in [tp for tp, (_, batch) in checked.items() if len(batch.data) > sent_bytes(batch)]:
-            del checked[tp]
-
-
-def parsed_of(request: Request) -> ParsedProduce | None:
-    """Return what an earlier dispatch of the request has kept."""
-    return request.parsed if isinstance(request.parsed, ParsedProduce) else None
 
 
 def admit(broker: BrokerContext, scans: Scans, budget: Budget, request: Request) -> Produce:
@@ -130,10 +62,10 @@ def admit(broker: BrokerContext, scans: Scans, budget: Budget, request: Request)
         row = _DECODE[version](frame, request.body_offset, budget.produce_entries)
     produce = Produce(request, row)
     if produce.acks == FILL_ACKS:
-        return _admit_copy(broker, scans.routes, budget, produce)
+        return admit_copy(broker, scans.routes, budget, produce)
     routes = scans.routes
     for sent_name, topic_id, partitions in produce.sent_topics:
-        key = topic_id if version >= _TOPIC_IDS_VERSION else sent_name
+        key = topic_id if version >= TOPIC_IDS_VERSION else sent_name
         name, known = routes.topics.get(key) or (routes.name_of(key), _NO_ROUTES)
         if broker.authorizer.allows_everything or name is None or may_write(broker, request, _TOPIC, name):
             refusal = refusal_of(name, produce.acks, header.client_id == _ADMIN_CLIENT)
@@ -152,35 +84,6 @@ def admit(broker: BrokerContext, scans: Scans, budget: Budget, request: Request)
     if request.connection.refused_batches:
         _refuse_overtakers(produce)
     return produce
-
-
-def _admit_copy(broker: BrokerContext, routes: Routes, budget: Budget, produce: Produce) -> Produce:
-    """Check a request that fills topics with copied batches. Only the pool does, since there may be very many."""
-    if not budget.may_block:
-        raise TooCostlyError
-    produce.acks, has_ids = -1, produce.request.header.api_version >= _TOPIC_IDS_VERSION
-    for name, topic_id, partitions in produce.sent_topics:
-        key = topic_id if has_ids else name
-        sent = {routes.find(key, index): records for index, records in dict(partitions).items()}
-        produce.topics.append((name, topic_id, list(sent)))
-        topic = routes.name_of(key)
-        is_allowed = topic is None or may_write(broker, produce.request, _TOPIC, topic, Operation.ALTER)
-        for route, records in sent.items():
-            if refusal := route.error if is_allowed else _DENIED:
-                produce.fail(route, AppendResult(refusal))
-            else:
-                _check_copied(produce, route, records or b"")
-    return produce
-
-
-def _check_copied(produce: Produce, route: Route, records: Buffer) -> None:
-    try:
-        if len(records) < FILL_PREFIX.size:
-            raise InvalidRecordError("the copied batches do not name the offset that they continue")
-        (follows,) = FILL_PREFIX.unpack_from(records)
-        produce.batches[route] = check_copied(memoryview(records)[FILL_PREFIX.size :], follows)
-    except LogError as error:
-        produce.fail(route, AppendResult(error_of(error)[0], error_message=str(error)))
 
 
 def _judge(
@@ -210,27 +113,12 @@ def _judge(
     return batch.memory_bytes
 
 
-def _each_topic_once(topics: list[Topic]) -> list[Topic]:
-    """Join the partitions of a topic that is named repeatedly. The row stays as it is, since it may be kept."""
-    joined: dict[tuple[str, bytes], list[tuple[int, Any]]] = {}
-    for name, topic_id, partitions in topics:
-        joined.setdefault((name, topic_id), []).extend(partitions)
-    return [(name, topic_id, partitions) for (name, topic_id), partitions in joined.items()]
-
-
 def _refuse_overtakers(produce: Produce) -> None:
     for key, route, records in produce.sent():
         log = route.log if route in produce.batches else None
         if log is not None and overtakes(produce.request.connection, key, records, log):
             produce.batches[route] = refused(records, ApiError(OVERTAKING))
             produce.costly.pop(route, None)
-
-
-def may_write(
-    broker: BrokerContext, request: Request, resource: ResourceType, name: str, operation: Operation = Operation.WRITE
-) -> bool:
-    request.connection.api_key = request.header.api_key
-    return broker.authorizer.authorize(request.connection, operation, resource, name)
 
 
 def _fails_before_the_log(

@@ -9,9 +9,9 @@ from odradek.broker.monitoring.logging.request_log import traced_fields
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import Budget, LogWork, Waiting
 from odradek.broker.requests.failures import fail_request
-from odradek.broker.requests.produce.admission import Produce
 from odradek.broker.requests.produce.overtaking import note_refusal
 from odradek.broker.requests.produce.responses import respond
+from odradek.broker.requests.produce.state import Produce
 from odradek.broker.requests.produce.verification import wait_for_verification
 from odradek.broker.requests.quota_call import is_limited
 from odradek.broker.requests.read_ahead import Terms

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import Awaited
-from odradek.broker.requests.produce.admission import Produce
+from odradek.broker.requests.produce.state import Produce
 from odradek.log.records import budget as checks
 from odradek.log.records.append_types import AppendOrigin, refused
 from odradek.log.records.validation.batch_checks import check_batch

@@ -26,8 +26,8 @@ from odradek.broker.requests.caches.routes import Route, Routes
 from odradek.broker.requests.contract import Awaited
 from odradek.broker.requests.gates.isolation import wait_to_write
 from odradek.broker.requests.holds.topics import is_known, news_wait
-from odradek.broker.requests.produce.admission import Produce
 from odradek.broker.requests.produce.overtaking import idempotent_batch
+from odradek.broker.requests.produce.state import Produce
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.partition.leader_appends import is_stored
 from odradek.log.records.append_types import refused

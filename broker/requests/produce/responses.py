@@ -9,8 +9,8 @@ from typing import Any, Final
 from odradek.broker.requests.checks.leader_hints import current_leader, endpoints
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.failures import fail_request
-from odradek.broker.requests.produce.admission import Produce
 from odradek.broker.requests.produce.overtaking import OVERTAKING
+from odradek.broker.requests.produce.state import Produce
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.requests.registry import Call
 from odradek.network.protocol.errors import ErrorCode

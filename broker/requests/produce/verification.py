@@ -7,10 +7,11 @@ from typing import Final
 from odradek.broker.coordinators.batch_verification import verify_batches
 from odradek.broker.coordinators.transactions.verifier import producer_error
 from odradek.broker.replication.results import AppendResult
+from odradek.broker.requests.checks.access import may_write
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import Awaited
 from odradek.broker.requests.parking import Cause
-from odradek.broker.requests.produce.admission import Produce, may_write, parsed_of
+from odradek.broker.requests.produce.state import Produce, parsed_of
 from odradek.broker.requests.produce.verdicts import Verification
 from odradek.broker.security.authorization import ResourceType
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -40,9 +41,9 @@ def wait_for_verification(broker: BrokerContext, produce: Produce) -> Awaited | 
         verification = Verification(broker, logs)
         verify_batches(verification.ask, logs.get, name, batches, verification.note, adds_partitions)
         if verification.guards is None:
+            produce.keep().verification = verification
             if not broker.parking.has_room(request, Cause.VERIFICATION):
                 raise ApiError(ErrorCode.NOT_ENOUGH_REPLICAS, "too many writes wait for their coordinators")
-            produce.keep().verification = verification
             return verification
     if verification.guards:
         routes = {route.tp: route for route in produce.batches}

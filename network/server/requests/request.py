@@ -38,6 +38,10 @@ class ParsedRequest:
 
     __slots__ = ()
 
+    def grown_bytes(self) -> int:
+        """How much more it keeps than was sent."""
+        return 0
+
 
 class WrittenPartition(Protocol):
     """A partition that a request has written to."""

@@ -15,7 +15,7 @@ MIB = 1 << 20
 
 class Sent:
     def __init__(self, size=0):
-        self.size, self.ends = size, []
+        self.size, self.parsed, self.ends = size, None, []
 
     def dispatch_again(self):
         self.ends.append("dispatched")

@@ -384,6 +384,21 @@ def test_a_held_request_keeps_no_more_than_the_parking_counts(broker, monkeypatc
     assert broker.partition(topic).log.size > 10_000
 
 
+def test_a_verification_counts_the_batches_that_have_grown(broker, monkeypatch):
+    topic = new_topic(broker, {"compression.type": "uncompressed"})
+    monkeypatch.setattr("odradek.broker.requests.parking.MAX_BYTES", 40_000)
+    monkeypatch.setattr(broker.context.transaction_verifier, "verify", (questions := queue.SimpleQueue()).put)
+    clients = []
+    for producer_id in (7, 8):
+        ids = {"producer_id": producer_id, "producer_epoch": 0, "base_sequence": 0}
+        request = produce_request(topic, batch([bytes(10_000)], codec=Codec.ZSTD, transactional=True, **ids))
+        request.transactional_id = f"id-{producer_id}"
+        clients += send(broker, request)
+    questions.get(timeout=30).answer(NONE)
+    assert questions.empty()
+    assert [*map(results, clients)] == [[(NONE, 0)], [(ErrorCode.NOT_ENOUGH_REPLICAS, -1)]]
+
+
 def test_a_question_that_cannot_be_asked_fails_its_own_request_only(broker, monkeypatch):
     topic, questions = new_topic(broker), []
 
