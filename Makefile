@@ -15,7 +15,7 @@
 # make lock          updates tests/constraints.txt to the newest versions
 # make cluster-migration-test   a compose cluster of Apache Kafka becomes ours under load, 5 minutes
 # make cluster-up    the cluster in containers; cluster-logs, cluster-down
-# make cluster-upgrade      builds the image anew and replaces its brokers one by one
+# make cluster-upgrade      rebuilds the image and replaces its brokers one by one
 # make cluster-kafka        a cluster of Apache Kafka in containers; cluster-migration puts brokers of ours in their place
 # make cluster-secure       the cluster in containers on SASL_SSL, with users and ACLs; clients' files are in docker/security
 # make cluster-monitoring   the cluster in containers with Prometheus and Grafana: localhost:3000; cluster-secure-monitoring for both

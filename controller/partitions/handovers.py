@@ -25,6 +25,8 @@ logger = logging.getLogger("controller.partitions.handovers")
 
 def take_handovers(core: ControllerCore, broker: int, handovers: Collection[Handover]) -> None:
     """Elect the successors: at once for a full disk, which takes no writes, and otherwise after a drain."""
+    if not handovers:
+        return
     full = Handovers(core, broker, (each for each in handovers if not each.must_drain), "full")
     full.hand_over(list(full.partitions()))
     if not any(isinstance(each, Handovers) and each.broker == broker for each in core.drains.plans):

@@ -91,9 +91,10 @@ class SlowDisks:
 
     def _quicker(self, partition: Partition, log: PartitionLog, slow: int, ratio: int) -> list[int]:
         """The others, if the replica's disk is slow, and they all sync `ratio` times as fast and suffice."""
-        own = self._speed(partition, log, slow)
+        if not (own := self._speed(partition, log, slow)).is_slow:
+            return []
         others = [each for each in partition.isr_state.isr if each != slow and partition.environment.is_alive(each)]
-        if not own.is_slow or any(self._speed(partition, log, each).sync_ms * ratio > own.sync_ms for each in others):
+        if any(self._speed(partition, log, each).sync_ms * ratio > own.sync_ms for each in others):
             return []
         return others if partition.suffice(log, others) else []
 

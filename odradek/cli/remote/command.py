@@ -135,7 +135,7 @@ def _selected(options: Mapping[str, Any]) -> Iterator[tuple[Store, list[Place]]]
 @click.option("--dry-run", is_flag=True, help="Show the result, without changing anything.")
 @output_option
 def rebuild(allow_gaps: bool, dry_run: bool, **options: Any) -> None:
-    """Write the manifests of TOPIC anew from its segments, where they are lost, damaged or outdated.
+    """Rewrite the manifests of TOPIC from its segments, where they are lost, damaged or outdated.
 
     It downloads the segments that the present manifest lacks, deletes nothing, and may run beside the brokers.
     """
