@@ -13,8 +13,10 @@ import sys
 from collections.abc import Sequence
 
 _MARK = "ODRADEK_CAMPAIGN_ISOLATED"
+# A copy of another test's mount would keep its `LoopDisk` from being unmounted.
+_RELEASE_DISKS = "losetup -nlO NAME,BACK-FILE | awk '/[.]image$/ {print $1}' | xargs -r umount -lq"
 # /run: names of network namespaces and the lock of iptables lie there.
-_PREPARE = 'mount -t tmpfs tmpfs /run && ip link set lo up && exec "$@"'
+_PREPARE = f'{_RELEASE_DISKS}; mount -t tmpfs tmpfs /run && ip link set lo up && exec "$@"'
 _UNSHARE = [
     "unshare",
     "--net",

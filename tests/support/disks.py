@@ -58,6 +58,8 @@ class LoopDisk:
     def remount(self) -> None:
         """Write out and drop the page cache. No process may be using the disk."""
         eventually(lambda: not subprocess.run(["umount", self.path], check=False).returncode, "the unmount")
+        # While another namespace has it mounted, a new mount would get the same file system with its cache.
+        eventually(lambda: not subprocess.check_output(["losetup", "-j", self.image]), "the end of its loop device")
         self.__enter__()
 
     def lose_power(self) -> None:
