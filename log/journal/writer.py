@@ -22,7 +22,7 @@ from odradek.log.files.handles import pwrite_fully, unlink_if_exists
 from odradek.log.files.spare_descriptors import open_with_spare, opened_with_spare
 from odradek.log.journal.layout import BLOCK, HEADS_BYTES, JOURNAL_FILE, Head, pack_entry, pack_heads
 from odradek.log.journal.tail import TailMemory
-from odradek.platform.disk import full_sync, watched
+from odradek.platform.disk import full_sync, sync_content, watched
 from odradek.platform.files import fs
 from odradek.platform.traced_lock import TracedLock
 
@@ -120,7 +120,7 @@ class Journal:
                 self._directory.submit(Lane.CHECKPOINT, self._checkpoint)
             try:
                 pwrite_fully(file.fd, entry, half.end)
-                full_sync(file.fd)
+                sync_content(file.fd)
             except OSError as error:
                 self._report_failure(self._directory.path, f"writing the journal: {error}")
                 return False

@@ -108,3 +108,11 @@ def full_sync(fd: int) -> None:
         except OSError as error:
             if error.errno not in _NOT_OFFERED:  # as on network file systems
                 raise
+
+
+def sync_content(fd: int) -> None:
+    """`full_sync` without the file's times, for which ext4 and XFS would flush the drive again. Raises OSError."""
+    if sys.platform == "linux":
+        watched(fs.fdatasync, fd)
+    else:
+        full_sync(fd)

@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import time
 from contextlib import ExitStack
 
 import pytest
@@ -83,6 +84,18 @@ def test_three_brokers_on_one_host_lose_their_power_under_load(mount, start, kin
     load.finish()
     load.check(read_back(cluster, topic, 4))
     assert not list(disk.path.glob("*/journal-*"))
+
+
+@pytest.mark.parametrize("kind", ["ext4", "xfs"])
+def test_a_round_flushes_the_drive_once(mount, start, kind):
+    cluster = start(disk := mount(kind=kind))
+    (broker,), topic = cluster.brokers, cluster.create_topic()
+    write(broker, topic, VALUES[:2])
+    before = disk.flushes()
+    for value in VALUES:
+        time.sleep(0.01)  # so that each write changes the time of the journal's file
+        write(broker, topic, [value])
+    assert len(VALUES) <= disk.flushes() - before < 1.5 * len(VALUES)
 
 
 def test_a_retry_that_is_acknowledged_after_a_failed_sync_survives_a_remount(mount, start, stack, tmp_path):

@@ -62,6 +62,11 @@ class LoopDisk:
         eventually(lambda: not subprocess.check_output(["losetup", "-j", self.image]), "the end of its loop device")
         self.__enter__()
 
+    def flushes(self) -> int:
+        """How often the file system has had the device empty its cache."""
+        device = self.path.stat().st_dev
+        return int(Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()[15])
+
     def lose_power(self) -> None:
         """Shut the file system down without writing anything more, also of its own log, and mount it again."""
         import fcntl

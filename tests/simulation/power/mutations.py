@@ -39,7 +39,7 @@ def skip(patch, owner, name, *, within):
 
 @mutation(Invariant.DURABILITY, "write", "write")
 def a_round_does_not_sync(patch):
-    skip(patch, writer, "full_sync", within="_write")
+    skip(patch, writer, "sync_content", within="_write")
 
 
 @mutation(Invariant.DURABILITY, "write", "write")

@@ -89,7 +89,7 @@ class Run:
 
     def _watch(self, name, disks):
         def before_call(call):
-            if call.startswith("fsync"):
+            if call.startswith(("fsync", "fdatasync")):
                 self._cut_power(name, disks, f"before {call}")
 
         self.disk.before_call = before_call

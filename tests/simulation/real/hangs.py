@@ -20,7 +20,8 @@ from tests.simulation.real.substitutes import simulate_all_locks
 
 HANG = "hang"
 CONFIG = {"odradek.disk.stall.timeout.ms": "1500"}
-CALLS = (None, None, None, ("pwrite",), ("pread", "preadv"), ("fsync",), ("open",), ("rename", "replace", "mkdir"))
+SYNCS = "fsync", "fdatasync"
+CALLS = (None, None, None, ("pwrite",), ("pread", "preadv"), SYNCS, ("open",), ("rename", "replace", "mkdir"))
 """Which calls hang; None for all."""
 LONGEST_MS = 1_000
 """For which an event loop or a handler pool may serve nobody."""
@@ -48,7 +49,7 @@ class Hangs:
         self._progress: dict[tuple[int, str], tuple[object, int]] = {}
         self._stalled: set[str] = set()
         simulate_all_locks(cluster.patch)  # a thread may now wait under the locks of a log
-        for name in ("pread", "preadv", "pwrite", "write", "fsync", "open", "rename", "replace", "mkdir", "unlink"):
+        for name in ("pread", "preadv", "pwrite", "write", *SYNCS, "open", "rename", "replace", "mkdir", "unlink"):
             cluster.patch(os, name, update_wrapper(partial(self._call, name, getattr(os, name)), getattr(os, name)))
         DiskRules(cluster)
         cluster.runtime.watchers.append(self._check)

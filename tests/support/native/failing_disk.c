@@ -72,6 +72,7 @@ static int is_refused(const char *kind, int file) {
 WRAP(ssize_t, write, (int f, const void *data, size_t n), is_refused("write", f), f, data, n)
 WRAP(ssize_t, pwrite64, (int f, const void *data, size_t n, off64_t at), is_refused("write", f), f, data, n, at)
 WRAP(int, fsync, (int f), is_refused("sync", f), f)
+WRAP(int, fdatasync, (int f), is_refused("sync", f), f)
 WRAP(ssize_t, read, (int f, void *data, size_t n), is_refused("read", f), f, data, n)
 WRAP(ssize_t, pread64, (int f, void *data, size_t n, off64_t at), is_refused("read", f), f, data, n, at)
 WRAP(ssize_t, preadv64v2, (int f, const struct iovec *parts, int n, off64_t at, int flags), is_refused("read", f),

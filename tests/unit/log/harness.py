@@ -123,5 +123,6 @@ def syncs(monkeypatch: pytest.MonkeyPatch) -> list[str]:
         synced.append(path_of(fd).name)
         really(fd)
 
-    monkeypatch.setattr(os, "fsync", noted)
+    for name in ("fsync", "fdatasync"):
+        monkeypatch.setattr(os, name, noted, raising=False)
     return synced

@@ -16,7 +16,7 @@ from odradek.controller.zk.embedded.storage import snapshots, transaction_codec
 from odradek.controller.zk.embedded.storage.frames import StoreError, frame, sync_directory, write_durably
 from odradek.controller.zk.embedded.storage.snapshots import LOG_MAGIC, file_name, files
 from odradek.platform.chance import Chance
-from odradek.platform.disk import full_sync
+from odradek.platform.disk import full_sync, sync_content
 from odradek.platform.files import locks
 
 # A log of this size is closed, and a process of its own makes a snapshot of what is before it.
@@ -111,7 +111,7 @@ class FileStore:
     def write(self, data: bytes) -> None:
         assert self._file is not None
         _write_all(self._file, data)
-        os.fdatasync(self._file.fileno()) if hasattr(os, "fdatasync") else full_sync(self._file.fileno())
+        sync_content(self._file.fileno())
         self._written += len(data)
 
     # -- files

@@ -352,6 +352,7 @@ def test_an_executor_that_is_merely_busy_gets_no_spare_threads(watch):
 ON_FILES = """
     os.pread os.preadv os.pwrite os.read os.write os.open os.close os.stat os.fstat os.statvfs os.rename os.replace
     os.mkdir os.makedirs os.unlink os.remove os.rmdir os.listdir os.scandir os.fsync os.ftruncate os.truncate os.utime
+    os.fdatasync
     os.path.exists os.path.lexists os.path.isdir os.path.isfile os.path.getsize shutil.rmtree
 """
 UNWATCHED = {

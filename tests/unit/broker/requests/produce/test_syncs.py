@@ -86,7 +86,8 @@ class Disk:
             fsync(fd)
             self.synced.append(path)
 
-        monkeypatch.setattr(os, "fsync", sync)
+        for name in ("fsync", "fdatasync"):
+            monkeypatch.setattr(os, name, sync, raising=False)
 
     @contextmanager
     def slow(self):
