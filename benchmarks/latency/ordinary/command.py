@@ -3,7 +3,8 @@
     python -m benchmarks.latency.ordinary [--quick] [--sides kafka,odradek] [--parts loads,rate] [--save FILE]
 
 A producer sends keyed JSON of about 230 bytes to 24 partitions with three replicas on three brokers. Each record is
-timed from when it was due until a consumer of the same library has it. One side runs at a time. The parts are:
+timed from when it was due until a consumer of the same library has it. One side runs at a time. With `--rounds`, all
+run together and take turns at each row, whose figures are then medians. The parts are:
 
     loads         five loads with each client; "100 records and a flush" is due five times a second
     tls           the same with librdkafka over TLS and SCRAM
@@ -27,7 +28,7 @@ from __future__ import annotations
 import argparse
 import tempfile
 from collections.abc import Callable, Sequence
-from contextlib import closing
+from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 
@@ -63,6 +64,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--clients", type=_some_of(LIBRARIES), default=LIBRARIES, help=f"of the loads ({','.join(LIBRARIES)})")
     add("--only", default="", help="only rows whose name contains this text")
     add("--seconds", type=float, default=4, help="of a window (4)")
+    add("--rounds", type=int, default=1, help="alternating windows for each row that is short enough (1)")
     add("--sustain", type=float, default=30, help="seconds for which the highest rate must hold (30)")
     add("--warm-up", type=float, default=150, help="seconds for three JVMs; one gets a third (150)")
     add("--attempts", type=int, default=3, help="at a window that other work or a JVM's compilers disturb (3)")
@@ -72,22 +74,28 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
-def _run(variant: Variant, stage: Stage, parts: Sequence[str], plan: Plan, results: Results, attempts: int) -> None:
-    with results.guarded(f"{variant.name}, {', '.join(parts)}"), running(variant, stage.brokers) as side:
-        if stage.warm:
-            stage.warm(side, plan)
+def _run(variants: Sequence[Variant], stage: Stage, plan: Plan, results: Results, options: argparse.Namespace) -> None:
+    """Measure the chosen parts of a stage, on sides that run together."""
+    names, parts = ", ".join(each.name for each in variants), [name for name in stage.parts if name in options.parts]
+    with results.guarded(f"{names}, {', '.join(parts)}"), ExitStack() as stack:
+        sides = [stack.enter_context(running(each, stage.brokers)) for each in variants]
+        for side in sides:
+            if stage.warm:
+                stage.warm(side, plan)
         for part in parts:
-            with results.guarded(f"{side.name}, {part}"):
-                for row, work in stage.parts[part](side, plan):
-                    results.measure(part, row, side.name, work, attempts if part in _WINDOWS else 1)
+            rounds, attempts = (options.rounds, options.attempts) if part in _WINDOWS else (1, 1)
+            with results.guarded(f"{names}, {part}"):
+                for rows in zip(*(stage.parts[part](side, plan) for side in sides), strict=True):
+                    for side, (row, work) in rounds * list(zip(sides, rows, strict=True)):
+                        results.measure(part, row, side.name, work, 1 if options.quick else attempts)
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
     """Run it from the command line. The exit code is 1 if a row has failed."""
     parser = _parser()
     options = parser.parse_args(arguments)
-    if min(options.seconds, options.sustain, options.attempts, options.fault_rate) <= 0:
-        parser.error("--seconds, --sustain, --attempts and --fault-rate must be positive")
+    if min(options.seconds, options.sustain, options.attempts, options.rounds, options.fault_rate) <= 0:
+        parser.error("--seconds, --sustain, --attempts, --rounds and --fault-rate must be positive")
     names = options.sides.split(",")
     if KAFKA_4.name in names and set(options.parts) != {"transactions"}:
         parser.error(f"the side {KAFKA_4.name} needs --parts transactions")
@@ -107,9 +115,9 @@ def main(arguments: Sequence[str] | None = None) -> None:
             plan = replace(plan, timing=Timing(0.3, 0.1, 1), sustain_s=1, warm_up_s=0)
         try:
             for stage in STAGES:
-                if parts := [name for name in stage.parts if name in options.parts]:
-                    for variant in variants:
-                        _run(variant, stage, parts, plan, results, 1 if options.quick else options.attempts)
+                if not stage.parts.keys().isdisjoint(options.parts):
+                    for together in [variants] if options.rounds > 1 else [[each] for each in variants]:
+                        _run(together, stage, plan, results, options)
         finally:
             print("\n".join(results.markdown()))
     if results.failures:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -20,6 +21,7 @@ class Results:
     def __init__(self, file: Path | None, only: str = "") -> None:
         self._file, self._only = file, only
         self._parts: dict[str, dict[str, dict[str, Figures]]] = {}
+        self._windows: dict[tuple[str, str, str], list[Figures]] = {}
         self.failures: list[str] = []
         if file and file.exists():
             self._parts = json.loads(file.read_bytes())
@@ -35,19 +37,24 @@ class Results:
             log(f"failed: {what}: {error!r}")
 
     def measure(self, part: str, row: str, side: str, work: Callable[[], Figures], attempts: int = 1) -> None:
-        """A row is measured again while other work or a JVM's compilers disturb it, and the last attempt stays."""
+        """Add a window to a row, whose figures are the medians of its windows in this run.
+
+        The window is measured again while other work or a JVM's compilers disturb it, and the last attempt stays.
+        """
         if self._only not in row:
             return
+        windows = self._windows.setdefault((part, row, side), [])
         for _ in range(attempts):
             found: Figures = {"notes": "failed"}
             with self.guarded(f"{side}, {part}, {row}"), (meter := LoadMeter()).watching():
                 found = work()
             found["other work %"] = 100 * meter.share
-            self._parts.setdefault(part, {}).setdefault(row, {})[side] = found
+            self._parts.setdefault(part, {}).setdefault(row, {})[side] = _medians([*windows, found])
             self._save()
             log(f"{side}, {part}, {row}: " + "; ".join(f"{name} {_text(each)}" for name, each in found.items()))
             if not meter.is_busy and "compiling" not in str(found.get("notes")):
                 break
+        windows.append(found)
 
     def _save(self) -> None:
         if self._file:
@@ -65,6 +72,19 @@ class Results:
                 yield table_line(row, side, *(_text(found.get(name, "")) for name in columns))
             yield ""
         yield from self.failures
+
+
+def _medians(windows: list[Figures]) -> Figures:
+    """Each figure's middle value, where a text such as "> 3,000" is the highest. A note needs half of the windows."""
+    found: Figures = {}
+    for name in dict.fromkeys(name for each in windows for name in each):
+        values = [each[name] for each in windows if name in each]
+        if name == "notes":
+            counts = Counter(note for each in values for note in str(each).split("; "))
+            found[name] = "; ".join(note for note, count in counts.items() if note and 2 * count >= len(windows))
+        else:
+            found[name] = sorted(values, key=lambda each: (isinstance(each, str), each))[len(values) // 2]
+    return found
 
 
 def _text(value: float | str) -> str:

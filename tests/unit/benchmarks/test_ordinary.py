@@ -1,6 +1,7 @@
 """The arithmetic of `benchmarks.latency.ordinary`, and what it keeps when a row fails."""
 
 import json
+from functools import partial
 
 import pytest
 
@@ -62,3 +63,12 @@ def test_a_window_is_repeated_while_a_jvm_compiles(tmp_path, monkeypatch, notes,
     Results(tmp_path / "rows.json").measure("loads", "light", "kafka", lambda: next(windows), attempts=3)
     saved = json.loads((tmp_path / "rows.json").read_text())["loads"]["light"]["kafka"]
     assert (saved["number"], saved["notes"]) == (kept, notes[kept])
+
+
+def test_a_row_has_the_medians_of_its_windows():
+    results = Results(None)
+    for median, p99, notes in ((9.0, "> 3,000", "slow"), (1.0, 20.0, "slow; rare"), (5.0, 10.0, "")):
+        results.measure("loads", "row", "side", partial(dict, median=median, p99=p99, notes=notes))
+    _, _, row, _ = results.markdown()
+    assert row.startswith("| row | side | 5.0 | 20.0 |")
+    assert row.endswith("| slow |")
