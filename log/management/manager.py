@@ -19,17 +19,11 @@ from odradek.log.config import LogConfig
 from odradek.log.deletion.cuts import cut_tail, start_over
 from odradek.log.deletion.directories import DeletionQueue
 from odradek.log.directory.admission import GO, Use
-from odradek.log.directory.identity import LogDirLayoutError, check_distinct
+from odradek.log.directory.identity import check_distinct
 from odradek.log.directory.log_dir import LogDir
 from odradek.log.errors import InconsistentTopicIdError, StorageError
 from odradek.log.files.checkpoint import OffsetCheckpoint
 from odradek.log.files.handles import raise_descriptor_limit
-from odradek.log.files.meta_properties import (
-    MetaProperties,
-    check_meta_properties,
-    read_meta_properties,
-    write_meta_properties,
-)
 from odradek.log.files.names import DirectoryKind, current_dir_name, parse_dir_name, renamed_dir_name
 from odradek.log.files.open_file_bound import OpenFileBound, open_files_for
 from odradek.log.journal.opening import open_journal, remove_journal
@@ -37,6 +31,7 @@ from odradek.log.management.log_table import Creations, LogTable
 from odradek.log.management.maintenance import LogMaintenance
 from odradek.log.management.metrics import LogMetrics
 from odradek.log.management.moves import LogMoves
+from odradek.log.management.preparation import absolute, claim, lock_all, review_strays
 from odradek.log.management.scrubber import Scrubber
 from odradek.log.management.settings import DEFAULT_SETTINGS, LogManagerSettings
 from odradek.log.management.sync_rounds import SyncRounds
@@ -47,7 +42,7 @@ from odradek.log.producers.state import ProducerStateConfig
 from odradek.log.recovery.last_run import note_loaded
 from odradek.log.recovery.loader import LoadOptions, open_log
 from odradek.log.recovery.log_dir_loading import LoadProgress, close_logs, closing_threads, load_log_dir, replay_journal
-from odradek.log.recovery.strays import FindAssignment, StrayReview, apply_rename
+from odradek.log.recovery.strays import FindAssignment, StrayReview
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.chance import Chance
 from odradek.platform.disk import watched
@@ -116,7 +111,7 @@ class LogManager:
                 workers=workers,
                 checkpoint_recovery_points=lambda path: self.maintenance.checkpoint_recovery_points(path),
             )
-        self._dirs = {path: self.env.disks[path] for path in _absolute(log_dirs)}
+        self._dirs = {path: self.env.disks[path] for path in absolute(log_dirs)}
         self.sync_rounds = {each: SyncRounds(each, self.env) for each in self._dirs.values()}
         self._deletions = DeletionQueue(self.env, settings.file_delete_delay_ms)
         self.maintenance = LogMaintenance(
@@ -155,16 +150,12 @@ class LogManager:
         hides records, and `StorageError` if no directory is left.
         """
         check_distinct(self.log_dirs)
-        for path, log_dir in self._dirs.items():
-            try:
-                log_dir.prepare()
-                log_dir.lock()
-            except (OSError, StorageError) as error:
-                self.report_failure(path, f"opening the log directory: {error}")
-        self._check_meta_properties()
+        directories = list(self._dirs.values())
+        lock_all(directories, self.report_failure)
+        claim(self.live_log_dirs, self.cluster_id, self.broker_id, self.env.clock, self.report_failure)
         for log_dir in self._online():
             self._open_journal(log_dir)
-        self._review_strays(find_assignment)
+        review_strays(directories, StrayReview(find_assignment, self.env.chance), self.report_failure)
         self._require_live_dir()
         for log_dir in self._locked():
             self._load(log_dir)
@@ -188,24 +179,6 @@ class LogManager:
         if not self.live_log_dirs:
             raise StorageError("none of the log directories is usable: " + ", ".join(self._dirs))
 
-    def _check_meta_properties(self) -> None:
-        """Every directory must be this broker's; new ones are marked as such."""
-        found: dict[str, MetaProperties | None] = {}
-        for path in self.live_log_dirs:
-            try:
-                found[path] = read_meta_properties(path)
-            except StorageError as error:
-                self.report_failure(path, str(error))
-        check_meta_properties(found, self.cluster_id, self.broker_id)
-        for path, known in found.items():
-            directory_id = None if known is None else known.directory_id
-            try:
-                write_meta_properties(
-                    path, MetaProperties(self.cluster_id, self.broker_id, directory_id), self.env.clock.wall_ms()
-                )
-            except StorageError as error:
-                self.report_failure(path, str(error))
-
     def _open_journal(self, log_dir: LogDir) -> None:
         """Replay the journal, whatever the settings are, before anything else reads a segment."""
         path, settings = log_dir.path, self.settings
@@ -218,19 +191,6 @@ class LogManager:
         except OSError as error:
             self.report_failure(path, f"opening the journal: {error}")
             self._take_offline(path)
-
-    def _review_strays(self, find_assignment: FindAssignment) -> None:
-        review = StrayReview(find_assignment, self.env.chance)
-        for path in self.live_log_dirs:
-            try:
-                review.inspect(self._dirs[path].partition_directories())
-            except (OSError, StorageError) as error:
-                self.report_failure(path, f"inspecting partition directories: {error}")
-        for directory, name in review.plan(all_dirs_online=not self.offline_log_dirs):
-            try:
-                apply_rename(directory, name)
-            except OSError as error:
-                self.report_failure(os.path.dirname(directory), f"renaming {directory}: {error}")
 
     def _load(self, log_dir: LogDir) -> None:
         progress = LoadProgress(log_dir.path, self.env.clock)
@@ -613,12 +573,3 @@ class LogManager:
     def set_recovery_threads(self, count: int) -> None:
         """Set `num.recovery.threads.per.data.dir`, for the next time that logs are loaded or closed."""
         self.settings = replace(self.settings, recovery_threads_per_dir=count)
-
-
-def _absolute(log_dirs: Sequence[str]) -> list[str]:
-    paths = [long_path(path) for path in log_dirs]
-    if not paths:
-        raise ValueError("at least one log directory is needed")
-    if len(set(paths)) != len(paths):
-        raise LogDirLayoutError(f"a log directory is listed twice: {', '.join(log_dirs)}; list it once in log.dirs")
-    return paths
