@@ -18,10 +18,11 @@ from tests.soak.samples import SECONDS, Sample, SampleFile, judge, plot, read_sa
 from tests.soak.work import Work
 from tests.support import wire
 from tests.support.bystander import resident_mb
-from tests.support.cluster import CLOCK, HOST, KAFKA4, Broker, running_cluster
+from tests.support.cluster import CLOCK, HOST, KAFKA4, SYNCS, Broker, running_cluster
 
 SETTINGS = {
     **KAFKA4,
+    **SYNCS,
     "log.cleaner.backoff.ms": "2000",
     "log.retention.check.interval.ms": "5000",
     "log.segment.delete.delay.ms": "1000",

@@ -1,4 +1,4 @@
-"""What goes on all the time: records in and out, groups that come and go, topics made and deleted, cleaning."""
+"""What goes on all the time: records and cleaning, and a churn of connections, groups, transactions and topics."""
 
 from __future__ import annotations
 
@@ -8,10 +8,11 @@ from collections.abc import Callable
 
 from confluent_kafka import Consumer, Producer
 
+from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
-from tests.support.cluster import Cluster
+from tests.support.cluster import CLOCK, Cluster
 from tests.support.replication import QUIET
 
 STEADY, KEYED = "steady", "keyed"
@@ -28,7 +29,7 @@ class Work:
         self.done: dict[str, int] = {}
         self._make(STEADY, {"retention.ms": "60000", "segment.bytes": "1000000"})
         self._make(KEYED, {"cleanup.policy": "compact", "segment.bytes": "500000", "min.cleanable.dirty.ratio": "0.1"})
-        tasks = (self._produce, self._consume, self._come_and_go, self._topics)
+        tasks = (self._produce, self._consume, self._come_and_go, self._topics, self._transact, self._connect)
         self._threads = [threading.Thread(target=self._run, args=(task,), daemon=True) for task in tasks]
         for thread in self._threads:
             thread.start()
@@ -90,6 +91,30 @@ class Work:
             consumer.consume(100, 5)
             consumer.close()
             self._count("groups")
+
+    def _transact(self) -> None:
+        """Each producer takes over one of a few transactional ids, and commits one transaction and aborts another."""
+        for number in itertools.count():
+            if self._stop.wait(1):
+                return
+            settings = {"bootstrap.servers": self._cluster.bootstrap, "transactional.id": f"soak-{number % 5}"}
+            producer = Producer({**settings, **QUIET})
+            producer.init_transactions(60)
+            for end in (producer.commit_transaction, producer.abort_transaction):
+                producer.begin_transaction()
+                producer.produce(STEADY, b"z" * 100)
+                producer.flush(60)
+                end(60)
+            self._count("transactions", 2)
+
+    def _connect(self) -> None:
+        """Each connection has a client id of its own."""
+        for number in itertools.count():
+            if self._stop.wait(0.1):
+                return
+            with ClusterClient(self._cluster.bootstrap, f"passing-{number}", CLOCK) as client:
+                client.metadata([STEADY])
+            self._count("connections")
 
     def _topics(self) -> None:
         for number in itertools.count():
