@@ -74,7 +74,7 @@ class LogConfig:
     """The age at which a segment rolls; compaction lag can ask for less than `segment.ms`."""
     any_timestamp: bool = field(init=False, repr=False, compare=False)
     """Whether no limit is set on the timestamps of records."""
-    shares_writes: bool = field(init=False, repr=False, compare=False)
+    is_served_together: bool = field(init=False, repr=False, compare=False)
     """Whether a leader may write several batches at once: a segment fills before its indexes would with an entry for
     every batch that is due one, as Kafka's recovery rebuilds them."""
 
@@ -93,7 +93,7 @@ class LogConfig:
         derive("max_segment_ms", min(self.segment_ms, self.max_compaction_lag_ms) if compact else self.segment_ms)
         derive("any_timestamp", any_timestamp)
         most_entries = self.segment_bytes // (self.index_interval_bytes + 1) + 2
-        derive("shares_writes", most_entries * _TIME_INDEX_ENTRY_BYTES <= self.segment_index_bytes)
+        derive("is_served_together", most_entries * _TIME_INDEX_ENTRY_BYTES <= self.segment_index_bytes)
 
     def keeping_remote_records(self) -> LogConfig:
         """Return this config as tiered, without uploads unless it was tiered already.

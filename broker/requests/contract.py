@@ -49,7 +49,7 @@ class LogWork(Generic[T]):
     __slots__ = ("admitted",)
 
     admitted: list[T]
-    shares_writes: ClassVar[bool] = True
+    is_served_together: ClassVar[bool] = True
     """Whether the admitted gain from being served together. Otherwise each can be a step of its own."""
 
     def serve(self, step: list[T]) -> Waiting:

@@ -41,11 +41,12 @@ def serve_in_steps(broker: BrokerContext, work: LogWork[T]) -> None:
         else:
             _serve(broker, work, step, requests)
     if is_apart:
+        _, requests = steps[-1]
         requests[0].continue_in_turn(work.hand_over)
 
 
 def _split(work: LogWork[T], by_directory: bool) -> Iterable[list[T]]:
-    if not work.shares_writes:
+    if not work.is_served_together:
         return [[each] for each in work.admitted]
     if not by_directory:
         return [work.admitted]

@@ -25,6 +25,7 @@ from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.offset_lookup import EARLIEST_TIMESTAMP, LATEST_TIMESTAMP
 from odradek.log.records.batch import (
     CONTROL_MASK,
+    HEADER_SIZE,
     MAX_INT32,
     TRANSACTIONAL_MASK,
 )
@@ -293,7 +294,8 @@ def span_of(
         sorted((txn.first_offset, txn.producer_id) for txn in aborted if txn.last_offset >= first) if aborted else []
     )
     open_ids: set[int] = set()
-    for batch in walk_headers(partial(_read, records), 0, records.size, "the records that were read"):
+    read, source = partial(_read, records), f"the records from offset {first}"
+    for batch in walk_headers(read, 0, records.size, source, first_bytes=HEADER_SIZE):  # often, one batch is enough
         end_position = batch.position + batch.size
         if end_position > max_bytes and (following > first or not is_first):
             break

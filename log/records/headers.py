@@ -46,13 +46,14 @@ class BatchHeader(NamedTuple):
 
 
 def walk_headers(
-    read: ReadAt, position: int, end: int, source: str, target: int = _BELOW_ANY_OFFSET, chunk_bytes: int = _CHUNK_BYTES
+    read: ReadAt, position: int, end: int, source: str, target: int = _BELOW_ANY_OFFSET, first_bytes: int = _CHUNK_BYTES
 ) -> Iterator[BatchHeader]:
     """Yield the whole batches from `position` to `end`, without those that end below the offset `target`.
 
-    It ends silently at an incomplete batch. Raises `CorruptRecordError`, which names `source`, at an impossible size.
+    `first_bytes` is the size of the first read. The walk ends silently at an incomplete batch. At an impossible size,
+    it raises `CorruptRecordError`, which names `source`.
     """
-    wanted = chunk_bytes
+    wanted = first_bytes
     while end - position > MIN_SIZE_FOR_MAGIC:
         chunk = read(min(wanted, end - position), position, HEADER_SIZE)
         at, limit = 0, len(chunk) - HEADER_SIZE
@@ -76,9 +77,9 @@ def walk_headers(
                     yield BatchHeader(offset, last, position + at, size, magic)
             at += size
         position += at
-        wanted = chunk_bytes if size < chunk_bytes else HEADER_SIZE
+        wanted = _CHUNK_BYTES if size < _CHUNK_BYTES else HEADER_SIZE
 
 
-def walk_memory(data: memoryview, position: int = 0, target: int = _BELOW_ANY_OFFSET) -> Iterator[BatchHeader]:
+def walk_memory(data: memoryview, position: int = 0) -> Iterator[BatchHeader]:
     """`walk_headers` for batches in memory, which it does not copy."""
-    return walk_headers(lambda size, at, _: data[at : at + size], position, len(data), "a buffer", target, len(data))
+    return walk_headers(lambda size, at, _: data[at : at + size], position, len(data), "a buffer")

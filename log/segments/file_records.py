@@ -163,7 +163,7 @@ class FileRecords(MovableFile):
 
     def batch_at(self, position: int) -> BatchHeader | None:
         """The batch that starts at `position`, None at the end."""
-        return next(walk_headers(self.open().read_at, position, self.size, self.path, chunk_bytes=HEADER_SIZE), None)
+        return next(walk_headers(self.open().read_at, position, self.size, self.path, first_bytes=HEADER_SIZE), None)
 
     def walk(self, start: int = 0, end: int | None = None) -> Iterator[BatchHeader]:
         """The headers of the whole batches in [start, end), as `walk_headers` yields them."""

@@ -270,7 +270,7 @@ class LogSegment:
         clock; and where batches do not share writes.
         """
         config, first = self.config, self.load_first_batch_timestamp()
-        if first < 0 or not config.shares_writes:
+        if first < 0 or not config.is_served_together:
             self.window = _CLOSED
             return
         indexable = self.records.size + (self._free_entries() - 1) * (config.index_interval_bytes + 1)

@@ -45,7 +45,7 @@ class Reads(LogWork[ClientReader]):
 
     __slots__ = ()
 
-    shares_writes = False
+    is_served_together = False
 
     def __init__(self, admitted: list[ClientReader]) -> None:
         self.admitted = admitted

@@ -73,17 +73,22 @@ class CachedChunk:
         """Whether the last fetch that used it reached its end."""
         self.used_ms = -math.inf
         self._marks = [(-1, 0)]
-        """Where earlier walks ended: an offset, and where to begin from it on. Lock-free: one step replaces it."""
+        """(lowest offset that is not before the batch, its position). Lock-free: the list is replaced in one step."""
 
     def batch_at(self, offset: int) -> tuple[int, int]:
         """The position and size of the first batch that ends at or above `offset`. There must be one."""
         marks = self._marks
-        after = bisect_right(marks, offset, key=itemgetter(0))
-        _, start = marks[after - 1]
-        found = next(walk_memory(self.data, start, offset))
-        if found.position - start >= _MARK_BYTES:
-            self._marks = [*marks[:after], (min(offset, found.offset), found.position), *marks[after:]]
-        return found.position, found.size
+        _, start = marks[bisect_right(marks, offset, key=itemgetter(0)) - 1]
+        _, marked = marks[-1]
+        added = []
+        for batch in walk_memory(self.data, start):
+            if batch.last_offset >= offset:
+                break
+            if (end := batch.position + batch.size) >= marked + _MARK_BYTES:
+                added.append((batch.last_offset + 1, marked := end))
+        if added:
+            self._marks = marks + added
+        return batch.position, batch.size
 
     def slices(self, max_bytes: int) -> Iterator[Slice]:
         """Cut the chunk into slices, each of at most `max_bytes` or of one batch."""

@@ -112,7 +112,7 @@ def stale_window(log: Any, leader_epoch: int) -> list[str]:
         "an error": log.offline,
         "its topic id": log.metadata_dirty,
         "an epoch entry": leader_epoch >= 0 and log.latest_epoch != leader_epoch,
-        "a flush or an index entry": not log.config.shares_writes,
+        "a flush or an index entry": not log.config.is_served_together,
         "a roll": not segment.size or segment.should_roll(latest, last_offset, room, log.env.clock.wall_ms()),
     }
     return [f"the window of {log.topic_partition} is open, but {what} is due" for what, is_due in due.items() if is_due]

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from odradek.log.directory import watch
 from odradek.log.files import handles, read_errors
+from odradek.log.files.file_range import OpenFile
 from odradek.log.segments.checked import CheckedRanges
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.create_topics import (
@@ -56,7 +57,9 @@ class Calls(dict):
     def __setitem__(self, key, call):
         super().__setitem__(key, call)
         frame = sys._getframe(2)
-        while frame.f_code.co_filename in (disk.__file__, handles.__file__, read_errors.__file__):
+        while frame.f_code.co_filename in (disk.__file__, handles.__file__, read_errors.__file__) or (
+            frame.f_code is OpenFile.read_at.__code__
+        ):
             frame = frame.f_back
         if self.hangs(f"{path_of_file(call[1])}/", f"{frame.f_code.co_qualname}:{frame.f_lineno}"):
             self.over.wait()

@@ -42,7 +42,7 @@ def test_a_stalled_replica_leaves_only_if_that_helps(tmp_path, stalled, leader, 
     with hanging_site(tmp_path) as (site, calls):
         site.cluster.runtime.run_for(2_500)  # until the records are no longer fresh
         directories = tuple(site.log(number).parent_dir for number in stalled)
-        calls.hangs = lambda path, place: path.startswith(directories) and "FileRecords._walk" in place
+        calls.hangs = lambda path, place: path.startswith(directories) and "walk_headers" in place
         for number in stalled:
             send(site, number, wire.fetch_request(TP.topic, 1, rack_id="near"), 11)
         site.cluster.runtime.run_for(STALL_MS + 3_000)

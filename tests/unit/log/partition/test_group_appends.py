@@ -287,7 +287,7 @@ def test_the_work_for_a_batch_does_not_grow_with_the_number_of_writes(tmp_path):
         return len(hashed)
 
     log = Harness(tmp_path, LogConfig(index_interval_bytes=0)).open()
-    assert not log.config.shares_writes
+    assert not log.config.is_served_together
     assert lookups(100) == 10 * lookups(10)
 
 
