@@ -24,7 +24,9 @@ class _Append:
     """`error` is None until the coordinator has been told the outcome."""
 
     def __init__(self, batch: bytes) -> None:
-        self.keys = [bytes(record.key) for each in iter_batches(memoryview(batch)) for record in iter_records(each)]
+        records = [record for each in iter_batches(memoryview(batch)) for record in iter_records(each)]
+        self.keys = [bytes(record.key) for record in records]
+        self.keys_with_values = [bytes(record.key) for record in records if record.value is not None]
         self.error: ErrorCode | None = None
 
 
@@ -37,16 +39,22 @@ class PartitionAppends:
         self.unfinished: Counter[bytes] = Counter()
         """By key."""
         self._last: dict[bytes, _Append] = {}
+        self._last_value: dict[bytes, _Append] = {}
 
     def is_in_doubt(self, key: bytes) -> bool:
         """Whether an append of the key is unfinished, or its last one failed."""
         return self.unfinished[key] > 0 or (key in self._last and self._last[key].error is not ErrorCode.NONE)
+
+    def is_value_in_doubt(self, key: bytes) -> bool:
+        """Whether the last append of a value for the key is unfinished or has failed. Tombstones do not count."""
+        return key in self._last_value and self._last_value[key].error is not ErrorCode.NONE
 
     def watch(self, batch: bytes | bytearray, on_done: OnDone) -> OnDone:
         append = _Append(bytes(batch))
         for key in append.keys:
             self.unfinished[key] += 1
             self._last[key] = append
+        self._last_value |= dict.fromkeys(append.keys_with_values, append)
 
         def done(error: ErrorCode, offset: int) -> None:
             append.error = error

@@ -60,6 +60,8 @@ def _compare_group(name: str, running: Any, loaded: Any, appends: PartitionAppen
             yield Entry("rebalancing group", name, "a later generation", "a later generation" if is_earlier else stored)
             return
     if isinstance(running, ConsumerGroup) and not running.epoch and running.classic_record_stands:
+        if appends.is_value_in_doubt(keys.classic_group(name)):  # the record that said that its last member had left
+            return
         yield Entry("replaced group", name, "no members", "no members" if loaded is None or loaded.is_empty else loaded)
         return
     yield Entry(f"{(running or loaded).type.value} group", name, _view(running), _view(loaded))

@@ -55,6 +55,11 @@ def test_one_broker_survives_the_loss_of_power() -> None:
     assert acknowledged(lines) > 50 * len(lines), lines
 
 
+@pytest.mark.long
+def test_a_classic_group_is_replaced_after_its_last_record_was_refused() -> None:
+    assert "upgrades: " in simulate(45108, "--churn")
+
+
 def test_brokers_go_on_while_their_disks_hang() -> None:
     assert "hung calls: " in simulate("1", "--hangs", "--only", "hang", "--seconds", "5")
 
