@@ -9,7 +9,7 @@ the next one tell a log that is missing from one that was never created.
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 from odradek.log.files.checkpoint import fsync_directory, read_checked, write_checked
@@ -88,27 +88,28 @@ def write_losses(directory: str, lost: Collection[TopicPartition]) -> None:
 
 
 def read_losses(directory: str) -> set[TopicPartition]:
-    return _partitions(_lines(directory, LOSSES_FILE))
+    return {TopicPartition(topic, int(number)) for topic, number in map(str.split, _lines(directory, LOSSES_FILE))}
 
 
-def write_run(directory: str, broker_epoch: int, directories: int, had: Iterable[TopicPartition]) -> None:
-    """Records a run, its number of log directories, and the logs that it has `had` in this one. Raises `OSError`."""
-    logs = (f"{topic} {number}" for topic, number in sorted(had))
+def write_run(directory: str, broker_epoch: int, directories: int, had: Mapping[TopicPartition, bytes]) -> None:
+    """Record a run, its number of log directories, and the logs that it has `had` in this one. Raises `OSError`.
+
+    Each log has its topic id, which is empty if it is unknown.
+    """
+    logs = (f"{topic} {number} {topic_id.hex()}" for (topic, number), topic_id in sorted(had.items()))
     write_checked(os.path.join(directory, RUN_FILE), [str(broker_epoch), str(directories), *logs])
 
 
-def logs_of_run(directory: str) -> set[TopicPartition]:
-    return _partitions(_lines(directory, RUN_FILE)[2:])
+def logs_of_run(directory: str) -> dict[TopicPartition, bytes]:
+    """Read what `write_run` was given as `had`."""
+    rows = map(str.split, _lines(directory, RUN_FILE)[2:])
+    return {TopicPartition(topic, int(number)): bytes.fromhex("".join(rest)) for topic, number, *rest in rows}
 
 
 def are_all_of_run(directories: Collection[str], broker_epoch: int | None) -> bool:
     """Whether these include every log directory that the run with this broker epoch had."""
     records = [lines[:2] for each in directories if (lines := _lines(each, RUN_FILE))[:1] == [str(broker_epoch)]]
     return [str(broker_epoch), str(len(records))] in records
-
-
-def _partitions(lines: Iterable[str]) -> set[TopicPartition]:
-    return {TopicPartition(topic, int(number)) for topic, number in map(str.split, lines)}
 
 
 def _lines(directory: str, name: str) -> list[str]:

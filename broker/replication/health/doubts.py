@@ -52,8 +52,8 @@ class Doubts:
         self._storing = {path: TracedLock() for path in logs.log_dirs}
         self._stored_losses: dict[str, set[TopicPartition]] = {}
         self._broker_epoch = -1
-        self._stored_runs: dict[str, tuple[int, set[TopicPartition]]] = {}
-        self._reassigned: set[TopicPartition] = set()
+        self._stored_runs: dict[str, tuple[int, dict[TopicPartition, bytes]]] = {}
+        self._reassigned: dict[TopicPartition, bytes] = {}
         """The logs that this run has deleted for a reassignment, which a restore of ZooKeeper can take back."""
 
     def load(self, high_watermarks: HighWatermarkCheckpoints, resumed: Resumed, snapshot: MetadataSnapshot) -> None:
@@ -67,7 +67,7 @@ class Doubts:
         self._stored_losses = {path: read_losses(path) for path in logs.live_log_dirs}
         self.note_registration(resumed.broker_epoch)
         has_same_disks = are_all_of_run(logs.live_log_dirs, resumed.last_epoch)
-        had_logs = high_watermarks.found().union(*self._stored_losses.values(), *map(logs_of_run, logs.live_log_dirs))
+        had_logs = _had_logs(logs.live_log_dirs, high_watermarks, snapshot).union(*self._stored_losses.values())
         for topic, partitions in snapshot.topics.items():
             for number, metadata in partitions.items():
                 tp = TopicPartition(topic, number)
@@ -123,12 +123,15 @@ class Doubts:
 
         Call it under the state change lock, when the partition gets its slot or is deleted.
         """
-        self._reassigned.discard(tp)
+        self._reassigned.pop(tp, None)
         return Started(self._pending.pop(tp, Doubt.NONE), self._histories.pop(tp, History.OWN))
 
     def note_reassigned(self, tp: TopicPartition) -> None:
-        """Remembers that the partition has had a log here. Call it under the state change lock, after `take`."""
-        self._reassigned.add(tp)
+        """Remember that the partition has had a log here. Call it under the state change lock, after `take`.
+
+        The log must not have been deleted yet.
+        """
+        self._reassigned[tp] = ((log := self._logs.get_log(tp)) and log.topic_id) or b""
 
     def is_stored_loss_over(self, tp: TopicPartition) -> bool:
         return any(tp in lost for lost in self._stored_losses.values()) and self._doubt_now(tp) is not Doubt.LOST
@@ -144,9 +147,8 @@ class Doubts:
             with self._partitions.state_change_lock:
                 online = self._partitions.online()
                 known = self._pending | {each.topic_partition: lasting_doubt(each.replica.state) for each in online}
-                had = self._reassigned | {
-                    log.topic_partition for log in self._logs.all_logs() if log.parent_dir == path
-                }
+                logs = (log for log in self._logs.all_logs() if log.parent_dir == path)
+                had = self._reassigned | {log.topic_partition: log.topic_id or b"" for log in logs}
             lost = {tp for tp, doubt in known.items() if doubt is Doubt.LOST}
             if path not in self._stored_losses or path not in self._logs.live_log_dirs:
                 return
@@ -170,6 +172,18 @@ class Doubts:
     def _doubt_now(self, tp: TopicPartition) -> Doubt:
         partition = self._partitions.get(tp)
         return self._pending.get(tp, Doubt.UNSURE) if partition is None else lasting_doubt(partition.replica.state)
+
+
+def _had_logs(
+    paths: Iterable[str], high_watermarks: HighWatermarkCheckpoints, snapshot: MetadataSnapshot
+) -> set[TopicPartition]:
+    """The partitions that the last run had logs of. That of a deleted topic says nothing of a new one of its name."""
+    current, earlier = set[TopicPartition](), set[TopicPartition]()
+    for path in paths:
+        for tp, topic_id in logs_of_run(path).items():
+            is_earlier = topic_id and topic_id != snapshot.topic_ids.get(tp.topic, topic_id)
+            (earlier if is_earlier else current).add(tp)
+    return current | (high_watermarks.found() - earlier)
 
 
 def _inherit_start(log: PartitionLog) -> None:

@@ -7,6 +7,7 @@ from odradek.controller.config import ControllerConfig
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.restore_mark import try_mark
+from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.files import File
 from tests.simulation.real.scripted_site import TP
@@ -261,25 +262,45 @@ _add_restore((1, 2), "kill", is_marked=False)
 _add_restore((1,), "kill", is_marked=True)
 
 
+def _create_and_die(site, replicas, running):
+    """The controller has written the state, and all die before it has told anybody. They then start again."""
+    send, is_held = Outbox.send, [True]
+    site.patch(Outbox, "send", lambda *arguments: None if is_held else send(*arguments))
+    ZkClient(ModelSession(site.cluster.zookeeper)).create_topic(TP.topic, None, {0: replicas})
+    site.wait(lambda: paths.partition_state(TP) in site.cluster.zookeeper.nodes)
+    site.kill(*running)
+    is_held.clear()
+    site.cluster.config = site.cluster.config | {"min.insync.replicas": "1"}
+    site.start(*running)
+    if not site.cluster.runtime.run(lambda: site.state.leader > 0 and site.log(site.state.leader), 1_000):
+        raise InvariantBroken(Invariant.GOOD_REPLICAS_LEAD, f"the new partition is {site.state}")
+
+
 def _add_creation(replicas, running):
     def create(site):
-        """Broker 1 is the controller. It has written the state, and all die before it has told anybody."""
         site.start(1, 2, 3)
         site.stop(*{1, 2, 3}.difference(running))
-        send, is_held = Outbox.send, [True]
-        site.patch(Outbox, "send", lambda *arguments: None if is_held else send(*arguments))
-        ZkClient(ModelSession(site.cluster.zookeeper)).create_topic(TP.topic, None, {0: replicas})
-        site.wait(lambda: paths.partition_state(TP) in site.cluster.zookeeper.nodes)
-        site.kill(*running)
-        is_held.clear()
-        site.cluster.config = site.cluster.config | {"min.insync.replicas": "1"}
-        site.start(*running)
-        if not site.cluster.runtime.run(lambda: site.state.leader > 0 and site.log(site.state.leader), 1_000):
-            raise InvariantBroken(Invariant.GOOD_REPLICAS_LEAD, f"the new partition is {site.state}")
+        _create_and_die(site, replicas, running)
         _starts_empty(site, *running)
 
     SCRIPTS[f"a_creation_of_{len(replicas)}_replicas_outlasts_the_death_of_{len(running)}_brokers"] = create
 
 
+def _add_recreation(replicas):
+    def recreate(site):
+        """The checkpoints and the record of the run still list the deleted topic's log."""
+        site.start(4, 1, 2, 3)
+        site.create_topic(replicas=replicas)
+        site.cluster.runtime.run_for(1_000)
+        site.ask(4, DeleteTopicsRequest(topic_names=[TP.topic], timeout_ms=1_000), 3)
+        site.wait(lambda: paths.topic(TP.topic) not in site.cluster.zookeeper.nodes)
+        _create_and_die(site, replicas, (4, 1, 2, 3))
+        _starts_empty(site, *replicas)
+
+    SCRIPTS[f"a_recreation_of_{len(replicas)}_replicas_outlasts_the_death_of_their_brokers"] = recreate
+
+
+_add_recreation((1,))
+_add_recreation((1, 2, 3))
 _add_creation((1, 2, 3), (1, 2, 3))
 _add_creation((1, 2), (1,))
