@@ -18,8 +18,8 @@ from odradek.cli.schemas.registry_options import admin_of, chosen_registry, give
 from odradek.cli.terminal.copy_progress import copy_progress, throttle_option
 from odradek.cli.terminal.output import is_for_people, note, output_option, rows, say, warn
 from odradek.cli.terminal.progress import ByteProgress
+from odradek.client.admin.topics import REGISTRY_TOPICS
 from odradek.client.errors import CommandError
-from odradek.cluster_file.export import REGISTRY_TOPICS
 from odradek.copying.backup.catalog import CATALOG, Catalog, RunEntry, outdated_runs, read_catalog, read_run, writing
 from odradek.copying.backup.checking import BackupCheck
 from odradek.copying.backup.creating import Creation

@@ -25,8 +25,8 @@ from odradek.cli.terminal.copy_progress import copy_progress, throttle_option
 from odradek.cli.terminal.option_types import MAX_TIMEOUT_MS, Milliseconds
 from odradek.cli.terminal.output import item, note, warn
 from odradek.cli.terminal.signals import Interrupts
+from odradek.client.admin.topics import REGISTRY_TOPICS
 from odradek.client.errors import CommandError
-from odradek.cluster_file.export import REGISTRY_TOPICS
 from odradek.copying.migration.definitions import Definitions
 from odradek.copying.migration.moving import Migration, open_without_source
 from odradek.copying.migration.topics import TopicChoice

@@ -9,6 +9,7 @@ from typing import TypeVar
 from odradek.client.admin.acls import list_acls
 from odradek.client.admin.configs import configured_groups
 from odradek.client.admin.quotas import list_quotas
+from odradek.client.admin.topics import REGISTRY_TOPICS
 from odradek.client.admin.users import list_users
 from odradek.client.errors import CommandError
 from odradek.cluster_file.edits import DENIALS, Findings, Site, plain_error
@@ -21,9 +22,6 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 
 K = TypeVar("K")
 V = TypeVar("V")
-
-REGISTRY_TOPICS = ("_schemas", "_schemas-highest-ids")
-"""A schema registry creates these itself."""
 
 
 def read_cluster(

@@ -6,8 +6,7 @@ import math
 from collections.abc import Mapping
 
 from odradek.client.admin.configs import TOPIC_RESOURCE, alter_configs
-from odradek.client.admin.topics import BROKER_DEFAULT, add_partitions, create_topic
-from odradek.cluster_file.export import REGISTRY_TOPICS
+from odradek.client.admin.topics import BROKER_DEFAULT, REGISTRY_TOPICS, add_partitions, create_topic
 from odradek.copying.settings import (
     KAFKAS_WEEK,
     LIMITS,

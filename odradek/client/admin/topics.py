@@ -16,6 +16,8 @@ from odradek.timer.clock import Clock, pause
 if TYPE_CHECKING:
     from odradek.network.protocol.messages.create_topics import CreatableTopic
 
+REGISTRY_TOPICS = ("_schemas", "_schemas-highest-ids")
+"""A schema registry creates these itself."""
 BROKER_DEFAULT = -1
 _UNSET = 5  # the source DEFAULT_CONFIG
 TOPIC_PATIENCE_MS = 5_000

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from odradek.spark_jobs.workers.package import build_zip
+from tests.support.house import product
 from tests.support.loops import require_library
 
 LOOPS = """
@@ -45,6 +46,17 @@ def test_the_zip_is_enough_to_read(tmp_path: Path) -> None:
     first = target.read_bytes()
     build_zip(target)
     assert target.read_bytes() == first
+
+
+def test_the_zip_has_all_that_sparks_modules_import(tmp_path: Path) -> None:
+    modules = product()
+    needed = {name for name in modules if name.startswith("spark_jobs")}
+    while more := {each for name in needed for each in modules[name].imports} - needed:
+        needed |= more
+    build_zip(tmp_path / "odradek.zip")
+    with zipfile.ZipFile(tmp_path / "odradek.zip") as archive:
+        zipped = {name.removeprefix("odradek/") for name in archive.namelist()}
+    assert {modules[name].path.removeprefix("odradek/") for name in needed} - zipped == set()
 
 
 @pytest.fixture(scope="module")
