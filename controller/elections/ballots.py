@@ -7,6 +7,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
+from itertools import islice
 from typing import Final, Protocol
 
 from odradek.controller.elections.eligibility import Ballot, Verdict, barred_of, with_eligibility
@@ -25,6 +26,9 @@ from odradek.network.protocol.replica_tags import Doubt, Report
 from odradek.timer.lasting import Lasting
 
 logger = logging.getLogger("controller.elections.ballots")
+
+_NAMED = 3
+"""A message gives the reasons of so many partitions."""
 
 _PATIENCE_MS: Final = 30_000
 
@@ -236,4 +240,6 @@ class Absences:
 
 def _log(level: int, failed: Mapping[TopicPartition, str]) -> None:
     if failed:
-        logger.log(level, "No leader was elected for: %s", {str(each): reason for each, reason in failed.items()})
+        reasons = [f"{each}: {reason}" for each, reason in islice(failed.items(), _NAMED)]
+        more = f"; and {len(failed) - _NAMED} more" if len(failed) > _NAMED else ""
+        logger.log(level, "No leader was elected for %s%s", "; ".join(reasons), more)
