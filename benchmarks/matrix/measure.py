@@ -33,14 +33,14 @@ CLIENT_BOUND = 0.85
 class Plan:
     """How long everything runs, in seconds."""
 
-    seconds: float = 0.6
-    rounds: int = 3
+    seconds: float = 0.5
+    rounds: int = 5
     pure_rounds: int = 2
     jvm_s: float = 40.0
     """The minimum warm-up of each JVM of a cluster, on all its cells in rotation."""
     jvm_each_s: float = 2.5
     """The JVMs' warm-up just before each cell. The shared warm-up is at least as long for each cell."""
-    settle_s: float = 60.0
+    settle_s: float = 15.0
     """How much longer that may go on while the JVMs still compile."""
     spare_s: float = 1.0
     """For each cell, pooled: for rounds that a busy machine has spoiled."""
