@@ -112,11 +112,16 @@ def make_controller(
         settings,
         context.metrics,
         chance=context.chance,
-        on_new_broker_epoch=partial(setattr, context, "broker_epoch"),
+        on_new_broker_epoch=partial(_note_registration, context),
         await_feature_version=lambda epoch: watch.await_epoch(epoch, timeout_ms),
         workers=context.workers,
         is_candidate=is_candidate,
     )
+
+
+def _note_registration(context: BrokerContext, broker_epoch: int) -> None:
+    context.broker_epoch = broker_epoch
+    context.replica_manager.doubts.note_registration(broker_epoch)
 
 
 def hand_over_leadership(

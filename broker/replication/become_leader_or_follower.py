@@ -129,7 +129,6 @@ class RoleChanges:
                 return leader_and_isr_error(request, version, ErrorCode.STALE_CONTROLLER_EPOCH)
             manager.controller_epoch = request.controller_epoch
             manager.membership.roles_epoch = request.broker_epoch
-            manager.doubts.note_registration(request.broker_epoch)
             manager.start_high_watermark_checkpoints()
             if manager.reporter is not None:
                 manager.reporter.is_heard = takes_reports

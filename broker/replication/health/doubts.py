@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from functools import partial
 
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot
 from odradek.broker.replication.health.last_run import Resumed
@@ -65,7 +66,7 @@ class Doubts:
         self._histories = {log.topic_partition: History.NEWER for log in resumed.newer}
         stopped = {path: read_clean_stop(path, resumed.last_zxid) for path in logs.live_log_dirs}
         self._stored_losses = {path: read_losses(path) for path in logs.live_log_dirs}
-        self.note_registration(resumed.broker_epoch)
+        self._broker_epoch = resumed.broker_epoch
         has_same_disks = are_all_of_run(logs.live_log_dirs, resumed.last_epoch)
         had_logs = _had_logs(logs.live_log_dirs, high_watermarks, snapshot).union(*self._stored_losses.values())
         for topic, partitions in snapshot.topics.items():
@@ -115,8 +116,10 @@ class Doubts:
                 change_gaps(log, lambda known: (*known, *found))
 
     def note_registration(self, broker_epoch: int) -> None:
-        """Take the broker epoch of a registration. The broker registers again when its session has expired."""
-        self._broker_epoch = max(self._broker_epoch, broker_epoch)
+        """Record the run again under a new broker epoch, which the broker has got after its session expired."""
+        self._broker_epoch = broker_epoch
+        for path in self._logs.live_log_dirs:
+            self._logs.env.schedule_in(path, "record-of-run", partial(self.store_losses, path))
 
     def take(self, tp: TopicPartition) -> Started:
         """Remove and return what the start has found about a partition.

@@ -286,6 +286,19 @@ def _add_creation(replicas, running):
     SCRIPTS[f"a_creation_of_{len(replicas)}_replicas_outlasts_the_death_of_{len(running)}_brokers"] = create
 
 
+@script
+def a_creation_outlasts_the_death_of_a_broker_that_has_registered_again(site):
+    """No controller has told broker 1 of any partition since its session expired."""
+    site.start(4, 1)
+    nodes, path = site.cluster.zookeeper.nodes, f"{paths.BROKER_IDS}/1"
+    before = nodes[path]
+    site.cluster.zookeeper.expire(site.cluster.brokers[1].session.session_id)
+    site.wait(lambda: nodes.get(path) not in (None, before))
+    site.cluster.runtime.run_for(100)
+    _create_and_die(site, (1,), (4, 1))
+    _starts_empty(site, 1)
+
+
 def _add_recreation(replicas):
     def recreate(site):
         """The checkpoints and the record of the run still list the deleted topic's log."""
