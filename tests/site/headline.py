@@ -7,7 +7,6 @@ from tests.support.paths import ROOT
 README = ROOT / "README.md"
 PAGE = ROOT / "docs" / "performance" / "README.md"
 _KAFKA = "Kafka 3.9.1"
-_DEFAULT_CLIENTS = ("Java", "librdkafka", "kafka-python", "aiokafka")
 
 
 def table(page, heading):
@@ -31,51 +30,35 @@ def _median_and_worst(page, heading, column):
     ]
 
 
+def _durable_writes(page, where):
+    name = f"Median rate of durable writes on {where}, relative to Kafka with `flush.messages=1`"
+    return name, *_median_and_worst(page, f"Synced writes on {where}", "Ratio"), "1"
+
+
 def _throughput(page):
-    name = "Median throughput without syncs, relative to Kafka"
+    name = "Median rate with syncs turned off, relative to Kafka's defaults, which do not sync"
     return name, *_median_and_worst(page, "Results: matrix", "Odradek"), "1"
 
 
-def _durable_writes(page):
-    name = "Median throughput of durable writes on one broker, relative to Kafka with `flush.messages=1`"
-    return name, *_median_and_worst(page, "Synced writes on one machine", "Ratio"), "1"
-
-
 def _latency(page):
-    cells = {name: row["1,000 a second"].split(" / ") for name, row in table(page, "Latency").items()}
-    slowest = max((name for name in cells if "TLS" not in name), key=lambda name: _number(cells[name][0]))
-    ours, theirs = cells["Java"]
-    worst = f"{cells[slowest][0]} ms ({slowest})"
-    return "Median latency at 1,000 records a second", f"{ours} ms (Java)", worst, f"{theirs} ms (Java)"
-
-
-def _fresh_cluster(page):
-    row = table(page, "A fresh test cluster")["Three brokers, forked"]
-    usual, worst = _number(row["Each further one"]), max(map(_number, row.values()))
-    return "A test cluster of three brokers, from start to stop", f"{usual:.1f} s", f"{worst:.1f} s (the first)", ""
-
-
-def _failed_machine(page):
-    rows = table(page, "A failed machine")
-    ours, worst, theirs = (
-        max((rows[client][fault] for client in _DEFAULT_CLIENTS), key=_number)
-        for fault in ("Cut off", "Lost", f"{_KAFKA}, cut off")
-    )
-    name = "Longest wait of default clients when a machine fails, with ZooKeeper sessions of 6 s"
-    return name, f"{ours} s (cut off)", f"{worst} s (lost)", f"{theirs} s (cut off)"
+    rows = table(page, "Latency")
+    slowest = max(rows, key=lambda name: _number(rows[name]["Odradek"]))
+    ours, theirs = (f"{rows['Java'][column]} ms (Java)" for column in ("Odradek", "Kafka"))
+    name = "Median latency at 1,000 records a second with both defaults, so that only Odradek syncs"
+    return name, ours, f"{rows[slowest]['Odradek']} ms ({slowest})", theirs
 
 
 def _memory(page):
-    rows = table(page, "Kafka with a smaller heap")
-    ours = rows.pop("Odradek")
-    as_fast = (row for row in rows.values() if _number(row["Median rate"]) >= _number(ours["Median rate"]))
-    theirs = min((row["Memory under load"] for row in as_fast), key=_number)
-    name = "Memory of a broker under load, beside the smallest measured Kafka that is as fast"
-    return name, ours["Memory under load"], "", theirs
+    whole = table(page, "Results: matrix")["Memory under load"]
+    heaps = [row for name, row in table(page, "Kafka with a smaller heap").items() if name != "Odradek"]
+    least = min((row["Memory under load"] for row in heaps), key=_number)
+    theirs = f"{whole['Kafka']} ({least} with a small heap, in five of them)"
+    return "Memory of a broker in all workloads", whole["Odradek"], "", theirs
 
 
 def headline(page):
-    rows = (row(page) for row in (_durable_writes, _throughput, _memory, _latency, _failed_machine, _fresh_cluster))
+    durable = (_durable_writes(page, where) for where in ("three brokers", "one broker"))
+    rows = (*durable, _throughput(page), _latency(page), _memory(page))
     head = f"| | Odradek | Its worst case | {_KAFKA} |\n|---|--:|--:|--:|\n"
     return head + "".join(f"| {' | '.join(row)} |\n" for row in rows)
 
