@@ -113,6 +113,6 @@ def full_sync(fd: int) -> None:
 def sync_content(fd: int) -> None:
     """`full_sync` without the file's times, for which ext4 and XFS would flush the drive again. Raises OSError."""
     if sys.platform == "linux":
-        watched(fs.fdatasync, fd)
+        watched(os.fdatasync, fd)
     else:
         full_sync(fd)

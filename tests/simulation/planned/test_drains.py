@@ -13,6 +13,7 @@ from odradek.broker.replication.follower.fetcher import ReplicaFetcher
 from odradek.broker.replication.leader import drains
 from odradek.broker.replication.replica.state import Drain
 from odradek.broker.requests.contract import LOOP
+from odradek.broker.requests.produce.appending import Appends
 from odradek.controller.channel.manager import BrokerChannel
 from odradek.controller.events import portions
 from odradek.controller.events.drains import Drains
@@ -399,7 +400,7 @@ def test_a_write_that_was_admitted_before_the_drain_reaches_the_successor(site, 
     if is_costly:
         admit, nothing = produce.admit, replace(LOOP, produce_bytes=0)
         site.patch(produce, "admit", lambda *given: admit(*[nothing if each is LOOP else each for each in given]))
-    site.delay(produce, "append", 300)
+    site.delay(Appends, "serve", 300)
     site.delay(leader_and_isr, "_take_plan", 100, lambda call, _: call.broker.broker_id == 1)
     order = site.order_election()
     site.pause(50)

@@ -33,7 +33,7 @@ def broker():
 
 
 def call_of(broker, number=0):
-    return Mock(broker=broker, raw=Mock(size=0, dispatch_again=lambda: broker.served.append(number)))
+    return Mock(broker=broker, raw=Mock(size=0, parsed=None, dispatch_again=lambda: broker.served.append(number)))
 
 
 def test_it_is_open_unless_it_is_closed(broker, scheduler):

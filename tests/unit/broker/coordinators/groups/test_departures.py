@@ -64,7 +64,9 @@ class World(Coordinator):
         broker.replica_manager.partitions, broker.holds.max_ms = {}, 0
         broker.parking = open_parking()
         handler = Mock(min_version=9, max_version=9, needs_brokers=False, is_grouped=False, handle=handle)
-        request = Mock(held=None, header=RequestHeader(key, 9, 1, ""), message=message, connection=self.connect())
+        request = Mock(
+            held=None, parsed=None, header=RequestHeader(key, 9, 1, ""), message=message, connection=self.connect()
+        )
         request.size = 0
         Dispatcher(broker, {key: handler}).handle(request)
 

@@ -147,7 +147,7 @@ def test_requests_for_a_busy_group_wait_without_a_thread(is_loading):
     taken, released = threading.Event(), threading.Event()
 
     def call(number):
-        raw = Mock(size=0, dispatch_again=lambda: dispatched.append(number))
+        raw = Mock(size=0, parsed=None, dispatch_again=lambda: dispatched.append(number))
         broker = SimpleNamespace(group_coordinator=coordinator.core)
         header = SimpleNamespace(api_key=ApiKey.OFFSET_COMMIT)
         return SimpleNamespace(broker=broker, header=header, request=SimpleNamespace(group_id="g"), raw=raw)
@@ -177,7 +177,7 @@ def test_a_group_that_is_often_busy_sends_few_requests_back(monkeypatch):
     broker, header = SimpleNamespace(group_coordinator=coordinator.core), SimpleNamespace(api_key=ApiKey.OFFSET_COMMIT)
     for _ in range(300):
         call = SimpleNamespace(broker=broker, header=header, request=SimpleNamespace(group_id="g"))
-        call.raw = Mock(size=0, dispatch_again=partial(queue.append, call))
+        call.raw = Mock(size=0, parsed=None, dispatch_again=partial(queue.append, call))
         queue.append(call)
     dispatched = served = 0
     for _ in range(200):
@@ -196,7 +196,7 @@ def test_requests_that_wait_for_a_group_hear_at_once_that_it_has_moved(monkeypat
         patch.setattr(busy_groups, "_is_free", lambda *_: False)
         for _ in range(300):
             call = SimpleNamespace(broker=broker, header=header, request=SimpleNamespace(group_id="g"))
-            call.raw = Mock(size=0, dispatch_again=partial(queue.append, call))
+            call.raw = Mock(size=0, parsed=None, dispatch_again=partial(queue.append, call))
             assert gate.takes(call)
     coordinator.core.owned.unload(coordinator.core.partition_for("g"), None)
     served = 0
@@ -213,6 +213,9 @@ def test_a_request_for_a_busy_group_that_finds_no_room_is_refused_and_takes_no_t
     monkeypatch.setattr(busy_groups, "_is_free", lambda *_: False)
     monkeypatch.setattr(busy_groups, "fail_call", lambda call, error: refused.append((call, error.code)))
     broker, header = SimpleNamespace(group_coordinator=coordinator.core), SimpleNamespace(api_key=ApiKey.OFFSET_COMMIT)
-    calls = [Mock(broker=broker, header=header, request=Mock(group_id="g"), raw=Mock(size=40 << 20)) for _ in range(2)]
+    calls = [
+        Mock(broker=broker, header=header, request=Mock(group_id="g"), raw=Mock(size=40 << 20, parsed=None))
+        for _ in range(2)
+    ]
     assert all(map(gate.takes, calls))
     assert refused == [(calls[1], ErrorCode.COORDINATOR_NOT_AVAILABLE)]
