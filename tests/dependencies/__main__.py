@@ -16,7 +16,7 @@ from tests.dependencies.suite import SUITE
 from tests.support.paths import ROOT
 
 RESOLUTIONS = ("lowest", "newest")
-TEST_TOOLS = ("pytest", "pytest-timeout", "hypothesis")
+TEST_TOOLS = ("pytest", "pytest-timeout", "hypothesis", "testcontainers")
 
 
 def install(resolution):

@@ -202,7 +202,7 @@ class Replicas:
                 topic.horizons.update((each.offset, batch.delete_horizon_ms) for each in removable)
 
     def _note_salvaged(self, path: Any) -> None:
-        if str(path).endswith(".salvaged"):
+        if str(path).endswith(".salvaged") and not Path(path).name.startswith("journal-"):  # it has no partition
             self._salvaged.append((self.cluster.runtime.current.process.broker, Path(path)))
 
     def _read_salvaged(self) -> None:
