@@ -6,33 +6,24 @@ import os
 from collections.abc import Iterator
 
 from odradek.log.errors import CorruptRecordError
-from odradek.log.records.batch import MIN_SIZE_FOR_MAGIC, RecordBatch, peek
+from odradek.log.records.batch import RecordBatch
+from odradek.log.records.headers import READ_BYTES, walk_batches
 from odradek.log.records.old_formats import LegacyBatch, iter_entries
 from odradek.platform.files import fs
 
-READ_SIZE = 1 << 20
-
 
 def read_batches(
-    fd: int, start: int = 0, end: int | None = None, *, read_size: int = READ_SIZE
+    fd: int, start: int = 0, *, read_bytes: int = READ_BYTES
 ) -> Iterator[tuple[int, RecordBatch | LegacyBatch]]:
-    """(position in the file, batch) of the complete batches in [start, end) of an open file, of any format.
+    """Yield the position and the batch, of any format, of each complete batch of an open file from `start` on.
 
-    A batch's buffer is a chunk of the file that is not reused, so batches may be kept. An incomplete last batch ends
-    the iteration silently. Raises CorruptRecordError, which names the position, when a size is impossible, and OSError.
+    Batches may be kept. An incomplete last batch ends the iteration silently. Raises `OSError`, and at an impossible
+    size `CorruptRecordError`, which names the position.
     """
-    if end is None:
-        end = os.fstat(fd).st_size
-    position, need = start, MIN_SIZE_FOR_MAGIC
-    while need <= end - position:
-        chunk, chunk_start = fs.pread(fd, min(max(read_size, need), end - position), position), position
-        if len(chunk) < need:
-            return
+    end = os.fstat(fd).st_size
+    for position, data in walk_batches(lambda size, at, _: fs.pread(fd, size, at), start, end, "the file", read_bytes):
         try:
-            for batch in iter_entries(chunk):
-                yield position, batch
-                position += batch.size_in_bytes
+            (batch,) = iter_entries(data)
         except CorruptRecordError as error:
             raise CorruptRecordError(f"position {position}: {error}") from None
-        head = peek(chunk, position - chunk_start)
-        need = MIN_SIZE_FOR_MAGIC if head is None else head[1]
+        yield position, batch

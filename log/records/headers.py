@@ -1,4 +1,4 @@
-"""Steps from batch to batch by their headers, in a file or in memory. Nothing here decodes a record.
+"""Steps from batch to batch, in a file or in memory. Nothing here decodes a record.
 
 Every format has its offset, its size and its magic at the same place.
 """
@@ -19,12 +19,15 @@ from odradek.log.records.batch import (
     Buffer,
 )
 
+READ_BYTES: Final = 1 << 20
+"""Read at a time for whole batches."""
 _CHUNK_BYTES: Final = 8192
 """Read at a time: many headers of small batches, and little of the records of a large one."""
 _BELOW_ANY_OFFSET: Final = -(1 << 64)
 
 _FIELDS: Final = Struct(">qi4xB4xhi16xq6xi").unpack_from
 """Base offset, length, magic, attributes, last offset delta, producer id and the number of records."""
+_LENGTH: Final = Struct(">8xi").unpack_from
 _TO_LAST_OFFSET: Final = 27
 _new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
 
@@ -64,7 +67,7 @@ def walk_headers(
         while at <= limit:
             offset, length, magic, attributes, delta, producer_id, count = _FIELDS(chunk, at)
             if length < MIN_COUNTED_SIZE:
-                raise CorruptRecordError(f"invalid size field {length} at position {position + at} of {source}")
+                raise _invalid_size(length, position + at, source)
             size = length + LOG_OVERHEAD
             last = offset + delta if magic >= 2 else offset
             if last >= target:
@@ -83,3 +86,33 @@ def walk_headers(
 def walk_memory(data: memoryview, position: int = 0) -> Iterator[BatchHeader]:
     """`walk_headers` for batches in memory, which it does not copy."""
     return walk_headers(lambda size, at, _: data[at : at + size], position, len(data), "a buffer")
+
+
+def walk_batches(
+    read: ReadAt, position: int, end: int, source: str, read_bytes: int = READ_BYTES
+) -> Iterator[tuple[int, memoryview]]:
+    """Yield the position and the bytes of each whole batch from `position` to `end`. The bytes may be kept.
+
+    It ends and fails as `walk_headers` does.
+    """
+    chunk_start, chunk = position, memoryview(b"")
+    while end - position > MIN_SIZE_FOR_MAGIC:
+        at, need = position - chunk_start, MIN_SIZE_FOR_MAGIC
+        if at + need <= len(chunk):
+            (length,) = _LENGTH(chunk, at)
+            if length < MIN_COUNTED_SIZE:
+                raise _invalid_size(length, position, source)
+            need = length + LOG_OVERHEAD
+            if position + need > end:
+                return
+            if at + need <= len(chunk):
+                yield position, chunk[at : at + need]
+                position += need
+                continue
+        chunk_start, chunk = position, memoryview(read(min(max(read_bytes, need), end - position), position, need))
+        if len(chunk) < need:
+            return
+
+
+def _invalid_size(length: int, position: int, source: str) -> CorruptRecordError:
+    return CorruptRecordError(f"invalid size field {length} at position {position} of {source}")

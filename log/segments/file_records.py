@@ -7,7 +7,6 @@ import contextlib
 import errno
 import os
 from collections.abc import Callable, Iterator
-from struct import Struct
 from typing import ClassVar
 
 from odradek.log.errors import CorruptRecordError
@@ -17,13 +16,10 @@ from odradek.log.files.open_file_bound import OpenFileBound, open_within
 from odradek.log.files.read_errors import read_at
 from odradek.log.records.batch import (
     HEADER_SIZE,
-    LOG_OVERHEAD,
     MAGIC_OFFSET,
-    MIN_COUNTED_SIZE,
-    MIN_SIZE_FOR_MAGIC,
     RecordBatch,
 )
-from odradek.log.records.headers import BatchHeader, walk_headers
+from odradek.log.records.headers import READ_BYTES, BatchHeader, walk_batches, walk_headers
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.segments.header_checks import check_batches
 from odradek.platform import IS_WINDOWS
@@ -32,9 +28,7 @@ from odradek.platform.files import fs
 from odradek.platform.traced_lock import TracedLock
 
 MAX_FILE_SIZE = 0x7FFFFFFF
-_READ_BYTES = 1 << 20
 
-_INT = Struct(">i")
 _Range = Callable[["FileRecords", int, int], LogFileRange | MemoryRange]
 
 
@@ -188,35 +182,10 @@ class FileRecords(MovableFile):
         return walked.position, walked.has_gap
 
     def batches(
-        self, start: int = 0, end: int | None = None, *, read_bytes: int = _READ_BYTES
+        self, start: int = 0, end: int | None = None, *, read_bytes: int = READ_BYTES
     ) -> Iterator[tuple[int, memoryview]]:
-        """(position, bytes) of the whole batches in [start, end), read ahead in chunks.
-
-        Ends silently at an incomplete batch. Raises `CorruptRecordError` if a size field is impossible.
-        """
-        file = self.open()
-        if end is None:
-            end = self.size
-        position = start
-        chunk_start, chunk = start, memoryview(b"")
-        while end - position > MIN_SIZE_FOR_MAGIC:
-            at = position - chunk_start
-            need = MIN_SIZE_FOR_MAGIC
-            if at + need <= len(chunk):
-                length = _INT.unpack_from(chunk, at + 8)[0]
-                if length < MIN_COUNTED_SIZE:
-                    raise CorruptRecordError(f"invalid size field {length} at position {position} of {self.path}")
-                need = length + LOG_OVERHEAD
-                if position + need > end:
-                    return
-                if at + need <= len(chunk):
-                    yield position, chunk[at : at + need]
-                    position += need
-                    continue
-            chunk = memoryview(read_at(file.fd, min(max(read_bytes, need), end - position), position, need))
-            chunk_start = position
-            if len(chunk) < need:
-                return
+        """(position, bytes) of the whole batches in [start, end), as `walk_batches` yields them."""
+        yield from walk_batches(self.open().read_at, start, self.size if end is None else end, self.path, read_bytes)
 
     # ---- life
 
@@ -240,8 +209,8 @@ class FileRecords(MovableFile):
         is_lost = not watched(os.path.exists, self.path)
         file = OpenFile(open_within(self._bound, self, self.path, os.O_RDWR | os.O_CREAT))
         if is_lost and old is not None:
-            for position in range(0, self.size, _READ_BYTES):
-                pwrite_fully(file.fd, watched_read(fs.pread, old.fd, _READ_BYTES, position), position)
+            for position in range(0, self.size, READ_BYTES):
+                pwrite_fully(file.fd, watched_read(fs.pread, old.fd, READ_BYTES, position), position)
             full_sync(file.fd)
         self.close()
 

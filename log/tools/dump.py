@@ -239,7 +239,7 @@ def _dump_offset_index(path: Path, options: DumpOptions) -> Iterator[Item]:
             # After a crash the preallocated rest is zeros.
             if offset == base and number > 0:
                 return
-            found = next(read_batches(file.fileno(), position, read_size=4096), None)
+            found = next(read_batches(file.fileno(), position, read_bytes=4096), None)
             last = None if found is None else found[1].last_offset
             if not options.verify_index_only:
                 yield Item("offset_entry", {"offset": offset, "position": position})

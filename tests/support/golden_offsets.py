@@ -1,6 +1,5 @@
 """Partitions of `__consumer_offsets` that Kafka wrote."""
 
-import os
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -23,4 +22,4 @@ def batches_of(log: Path, copy: Path) -> list[Batch]:
     target = copy / log.name
     shutil.copy(log, target)
     with target.open("rb") as file:
-        return [batch for _, batch in read_batches(file.fileno(), 0, os.fstat(file.fileno()).st_size)]
+        return [batch for _, batch in read_batches(file.fileno())]
