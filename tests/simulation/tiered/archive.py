@@ -10,7 +10,7 @@ from odradek.log.records.record import iter_records
 from odradek.log.remote.manifest import Manifest
 from odradek.log.remote.manifest_format import load, load_displaced
 from odradek.log.remote.reader import Reader
-from odradek.log.remote.store.interface import Damaged
+from odradek.log.remote.store.interface import Damaged, NotFound
 from odradek.log.remote.store.layout import Place
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.runtime import Task
@@ -94,7 +94,10 @@ class Archive:
         reader, found = Reader(self.store), set()
         for manifest in filter(None, (self.manifest, *load_displaced(self.store, self.place).values())):
             parts = (part for segment in manifest.segments for part in reader.parts(self.place, segment))
-            found |= {each for part in parts for each in records_in(part) if each[0] >= manifest.log_start_offset}
+            try:
+                found |= {each for part in parts for each in records_in(part) if each[0] >= manifest.log_start_offset}
+            except NotFound as error:
+                raise InvariantBroken(Invariant.UPLOADS_SURVIVE, f"a listed segment is gone: {error}") from None
         if lost := self.owed - found:
             raise InvariantBroken(Invariant.UPLOADS_SURVIVE, f"{sorted(lost)[:3]} cannot be restored")
 
