@@ -26,12 +26,15 @@ class _Watch:
 
     state: PartitionState
     last_leader: int
+    replicas: set[int]
     process: object = None
     """The last one that was seen leading."""
     min_isrs: set[int] = field(default_factory=set)
     """The values since it last had a running leader."""
     in_doubt: dict[int, int] = field(default_factory=dict)
     """By broker, when it was last seen outside of a served ISR."""
+    added: set[int] = field(default_factory=set)
+    """Those in doubt that a reassignment has added. They count their logs as incomplete until they hear of the ISR."""
     owed: list[Batch] | None = None
     """Once the last leader has stopped cleanly: what it may have acknowledged without committing it."""
     is_promised: bool = False
@@ -53,7 +56,7 @@ class Elections:
         self._wait_ms = wait_ms
         self._counts = counts
         states = {topic: self.cluster.state_of(topic.tp) for topic in replicas.topics.values()}
-        self._watches = {topic: _Watch(state, state.leader) for topic, state in states.items()}
+        self._watches = {topic: _Watch(state, state.leader, {*topic.replicas}) for topic, state in states.items()}
 
     @property
     def is_leader_due(self) -> bool:
@@ -92,18 +95,26 @@ class Elections:
             if state.leader >= 0 and (state.leader_epoch != watch.state.leader_epoch):
                 self._elected(topic, watch, state, now_ms)
             watch.state = state
+            self._note_added(topic, watch, now_ms)
             is_served = state.leader in running and self._leads(topic, state)
             for broker, seen_ms in list(watch.in_doubt.items()):
                 if not (is_served and broker in running and broker in state.isr):
                     watch.in_doubt[broker] = now_ms
                 elif now_ms - seen_ms > _TRUSTED_AFTER_MS:
                     del watch.in_doubt[broker]
+                    watch.added.discard(broker)
             if is_served:
                 watch.due = watch.owed = watch.could_lead_ms = None
                 watch.process = self.cluster.brokers[state.leader].process
                 watch.min_isrs.clear()
             else:
                 self._check_wait(topic, watch, running, now_ms)
+
+    def _note_added(self, topic: Topic, watch: _Watch, now_ms: int) -> None:
+        before, watch.replicas = watch.replicas, {*topic.replicas}
+        for broker in watch.replicas - before:
+            watch.added.add(broker)
+            watch.in_doubt[broker] = now_ms
 
     def _leads(self, topic: Topic, state: PartitionState) -> bool:
         partition = self.cluster.brokers[state.leader].server.context.replica_manager.partitions.get(topic.tp)
@@ -145,8 +156,8 @@ class Elections:
             return None
         if replicas <= running:
             return "all replicas run", PROMPT_MS
-        if watch.min_isrs == {1} and running.intersection(watch.state.isr):
-            return f"of its ISR {sorted(running.intersection(watch.state.isr))} run", LONE_MEMBER_MS + PROMPT_MS
+        if watch.min_isrs == {1} and (members := running.intersection(watch.state.isr) - watch.added):
+            return f"of its ISR {sorted(members)} run", LONE_MEMBER_MS + PROMPT_MS
         if self.unreachable in replicas:
             return None
         wait_ms = self._wait_ms if watch.owed and watch.last_leader not in running else 0
@@ -154,7 +165,7 @@ class Elections:
             return None
         if trusted := present - watch.in_doubt.keys():
             return f"the candidates {sorted(trusted)} run and are not in doubt", PROMPT_MS + wait_ms
-        if len(present) >= max(2, *watch.min_isrs):
+        if len(present) >= max(2, *watch.min_isrs) and present - watch.added:
             return f"the candidates {sorted(present)} run", PROMPT_MS + wait_ms
         return None
 

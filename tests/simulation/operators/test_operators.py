@@ -28,7 +28,7 @@ def test_a_few_seeds_pass():
     assert simulate(__package__, 0, count).startswith(f"{count} of {count} seeds pass")
 
 
-@pytest.mark.parametrize("seed", [73, 2043, 2139, 3030, 152012])
+@pytest.mark.parametrize("seed", [33, 73, 2043, 2139, 3030, 152012])
 def test_a_seed_that_has_failed_passes(seed):
     assert simulate(__package__, seed).startswith("1 of 1 seeds pass")
 
