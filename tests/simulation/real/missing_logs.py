@@ -290,7 +290,7 @@ def _add_creation(replicas, running):
 def a_creation_outlasts_the_death_of_a_broker_that_has_registered_again(site):
     """No controller has told broker 1 of any partition since its session expired."""
     site.start(4, 1)
-    nodes, path = site.cluster.zookeeper.nodes, f"{paths.BROKER_IDS}/1"
+    nodes, path = site.cluster.zookeeper.nodes, paths.broker_id(1)
     before = nodes[path]
     site.cluster.zookeeper.expire(site.cluster.brokers[1].session.session_id)
     site.wait(lambda: nodes.get(path) not in (None, before))
