@@ -20,7 +20,7 @@ from tests.simulation.real.substitutes import simulate_all_locks
 
 HANG = "hang"
 CONFIG = {"odradek.disk.stall.timeout.ms": "1500"}
-SYNCS = "fsync", "fdatasync"
+SYNCS = tuple(name for name in ("fsync", "fdatasync") if hasattr(os, name))
 CALLS = (None, None, None, ("pwrite",), ("pread", "preadv"), SYNCS, ("open",), ("rename", "replace", "mkdir"))
 """Which calls hang; None for all."""
 LONGEST_MS = 1_000
