@@ -26,6 +26,8 @@ SETTINGS = {
     "allow.everyone.if.no.acl.found": "true",
     # 0052 writes records of 1970, which the first look at retention, 30 s after a broker's start, would take.
     "log.retention.ms": "-1",
+    # Kafka's default, which test clusters lack. 0118 needs both of its consumers in the first generation.
+    "group.initial.rebalance.delay.ms": "3000",
 }
 # Each number by itself, as one that crashes takes the others of its process along; what has been begun and is not told
 # to have ended then has failed.
