@@ -19,6 +19,7 @@ import selectors  # noqa: E402 (its poll selector stands for kqueue)
 _poll, selectors.DefaultSelector = select.poll, selectors.PollSelector
 del select.poll, selectors.PollSelector
 _ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+_ON_LINUX = ("hatch_build.py", "platform/compiled.py")
 _HIDDEN = {
     os: "memfd_create posix_fadvise posix_fallocate fdatasync eventfd pidfd_open pipe2 splice copy_file_range "
     "sched_getaffinity sched_setaffinity RWF_NOWAIT O_DIRECT O_PATH",
@@ -67,9 +68,9 @@ def _audit(event, arguments):
 
 
 def _is_ours(frame):
-    """Except the build hook, which drives Linux's compiler."""
+    """Except the build hook and the loader of its library, which Linux's compiler has made."""
     file = frame.f_code.co_filename
-    return file.startswith(_ROOT) and "site-packages" not in file and not file.endswith("hatch_build.py")
+    return file.startswith(_ROOT) and "site-packages" not in file and not file.endswith(_ON_LINUX)
 
 
 def _poll_for_others(name):
