@@ -1,6 +1,8 @@
 """``python -m tests.peers.librdkafka``: librdkafka's own test runner, in its quick mode, without what needs no broker.
 
-`--source` names a tree of its source in which the library and `tests/test-runner` are built.
+`--source` names a tree of its source in which the library and `tests/test-runner` are built. Four tests
+are skipped unless that build has found RapidJSON, and one of them needs a JDK.
+
 The runner's variables work, too: ``TESTS=0081,0082 SUBTESTS=ListOffsets TEST_LEVEL=3``.
 """
 
@@ -8,12 +10,13 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import sys
 from pathlib import Path
 
 from tests.peers.comparison import Peer, Run, main
 from tests.peers.outcomes import Outcomes
-from tests.peers.tools import tools
+from tests.peers.tools import script, tools
 from tests.reference import kafka
 
 VERSION = "v2.14.2"
@@ -56,8 +59,16 @@ def of_runner(output: Path) -> Outcomes:
     return found
 
 
+def lay_out_kafka(directory: Path) -> None:
+    """Make a folder look like a release of Kafka, with which 0098 compiles and runs a Java producer."""
+    jars = kafka.require()
+    (directory / "libs").symlink_to(jars)
+    command = shlex.join([kafka.find_java(), "-cp", f"{jars}/*"])
+    script(tools(directory) / "kafka-run-class.sh", f'exec {command}:"$CLASSPATH" "$@"')
+
+
 def run(run: Run) -> Outcomes:
-    tools(run.directory)
+    lay_out_kafka(run.directory)
     config = run.directory / "test.conf"
     config.write_text(f"metadata.broker.list={run.cluster.bootstrap}\ntest.timeout.multiplier=2\n")
     environment = {
@@ -70,8 +81,8 @@ def run(run: Run) -> Outcomes:
     # Those from 1000 on are for people who look on.
     files = (run.source / "tests").glob("0[0-9][0-9][0-9]-*.c*")
     numbers = chosen.split(",") if chosen else sorted({file.name[:4] for file in files})
-    script = EACH.format(numbers=" ".join(numbers), jobs=JOBS, version=kafka.VERSION)
-    run.command(["sh", "-c", script], environment, run.source / "tests")
+    each = EACH.format(numbers=" ".join(numbers), jobs=JOBS, version=kafka.VERSION)
+    run.command(["sh", "-c", each], environment, run.source / "tests")
     return of_runner(run.output)
 
 
