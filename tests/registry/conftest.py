@@ -36,7 +36,7 @@ def make_registry(cluster, topic, tmp_path):
     """Makes instances on the test's topic, which are not started yet, and kills them at the end."""
     made = []
 
-    def make(*arguments, **options):
+    def make(*arguments, topic=topic, **options):
         directory = tmp_path / f"registry-{len(made)}"
         made.append(Registry(cluster.bootstrap, directory, f"--topic={topic}", *arguments, **options))
         return made[-1]

@@ -141,7 +141,7 @@ def test_a_copy_leaves_out_the_configs_that_are_not_supported(cluster, topic, ma
 
 
 def test_a_copy_that_is_interrupted_after_every_write_ends_with_equal_registries(make_registry, topic):
-    source, target = make_registry().start(), make_registry(f"--topic={topic}-copy").start()
+    source, target = make_registry().start(), make_registry(topic=f"{topic}-copy").start()
     source.register("gap", avro("Gap"))
     source.ok("DELETE", "/subjects/gap")
     source.ok("DELETE", "/subjects/gap?permanent=true")
