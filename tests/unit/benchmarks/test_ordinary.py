@@ -65,6 +65,7 @@ def test_a_window_is_repeated_while_a_jvm_compiles(tmp_path, monkeypatch, notes,
     assert (saved["number"], saved["notes"]) == (kept, notes[kept])
 
 
+@linux_only("/proc/stat")
 def test_a_row_has_the_medians_of_its_windows():
     results = Results(None)
     for median, p99, notes in ((9.0, "> 3,000", "slow"), (1.0, 20.0, "slow; rare"), (5.0, 10.0, "")):

@@ -14,6 +14,7 @@ from odradek.network.server.reactor.turn import Turn
 from odradek.network.server.requests.handler_pool import run_request
 from odradek.network.server.requests.metrics import parts_ns
 from odradek.timer.clock import ManualClock
+from tests.support.platforms import NEEDS_CONVERSION_PROCESS
 from tests.support.polling import eventually
 from tests.support.wire import batch, fresh_name, produce_request
 from tests.unit.broker.requests.driven import driven_broker
@@ -98,6 +99,7 @@ def test_a_conversion_in_the_pool_counts_with_the_passes_around_it(timed, monkey
     assert timed.outcome() == (0, *[3 * CHECK_MS + CONVERSION_MS] * 2)
 
 
+@NEEDS_CONVERSION_PROCESS
 def test_the_wait_for_the_conversion_queue_does_not_count(timed, monkeypatch):
     check_batch, proceed = conversion.check_batch, threading.Event()
     monkeypatch.setattr(timed.broker.context.up_conversions, "up_convert", lambda *_: None)
