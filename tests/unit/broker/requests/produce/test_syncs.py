@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from odradek.broker.config.dynamic.view import Source
+from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.controller.topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from odradek.log.config import MAX_INT64
 from odradek.log.directory.log_dir import SYNCERS
@@ -50,7 +51,9 @@ NONE = ErrorCode.NONE
 def broker(tmp_path_factory):
     settings = {**SYNCS, "transaction.state.log.num.partitions": "1"}
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(maintenance, "EMPTYING_MS", MAX_INT64)  # or its syncs would be counted
+        # The syncs of this background work would be counted.
+        patch.setattr(maintenance, "EMPTYING_MS", MAX_INT64)
+        patch.setattr(ReplicaManager, "_checkpoint", lambda *_: None)
         with driven_broker(tmp_path_factory.mktemp("syncs"), settings) as made:
             yield made
 
