@@ -26,6 +26,8 @@ from odradek.timer.clock import Clock, pause
 Partition = tuple[str, int]
 
 _BACKOFF_MS = 20
+_LEAST_ATTEMPT_MS = 1_000
+"""The last attempt gets time for a response, or a lasting refusal would be reported as a silent broker."""
 # The last versions in which the client enlists partitions and offsets itself, on brokers of every age.
 _ENLIST_VERSION, _END_VERSION, _OFFSETS_VERSION = 3, 4, 4
 _FENCED = frozenset(
@@ -155,8 +157,9 @@ class Transaction:
         key, kind = coordinator or (self.transactional_id, TRANSACTION_COORDINATOR)
         deadline = self._clock.monotonic_ms() + self._max_block_ms
         while True:
-            left = max(1, deadline - self._clock.monotonic_ms())
-            answer = self._client.call_coordinator(key, kind, request, left, max_version=max_version)
+            left = deadline - self._clock.monotonic_ms()
+            timeout_ms = max(left, _LEAST_ATTEMPT_MS)
+            answer = self._client.call_coordinator(key, kind, request, timeout_ms, max_version=max_version)
             wrong = {ErrorCode.of(code) for code in codes(answer)} - {ErrorCode.NONE}
             if not wrong:
                 return answer
