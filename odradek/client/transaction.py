@@ -158,7 +158,7 @@ class Transaction:
         deadline = self._clock.monotonic_ms() + self._max_block_ms
         while True:
             left = deadline - self._clock.monotonic_ms()
-            timeout_ms = max(left, _LEAST_ATTEMPT_MS)
+            timeout_ms = max(1, left, min(_LEAST_ATTEMPT_MS, self._max_block_ms))
             answer = self._client.call_coordinator(key, kind, request, timeout_ms, max_version=max_version)
             wrong = {ErrorCode.of(code) for code in codes(answer)} - {ErrorCode.NONE}
             if not wrong:

@@ -25,3 +25,11 @@ def test_a_lasting_refusal_is_not_reported_as_silence(monkeypatch, response_ms):
     monkeypatch.setattr(transaction, "pause", ManualClock.advance)
     with pytest.raises(TransactionError, match="CONCURRENT_TRANSACTIONS"):
         Transaction(mock.Mock(call_coordinator=call_coordinator), clock, "id", 15_000).end(committed=True)
+
+
+def test_a_silent_coordinator_takes_no_longer_than_a_short_limit():
+    client = mock.Mock(**{"call_coordinator.side_effect": ClusterUnavailable("no response")})
+    with pytest.raises(ClusterUnavailable):
+        Transaction(client, ManualClock(), "id", 200).end(committed=True)
+    *_, timeout_ms = client.call_coordinator.call_args.args
+    assert timeout_ms == 200
