@@ -15,7 +15,7 @@ from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.access import ZnodeAccess, expect
 from odradek.controller.zk.znodes.configs import ConfigConflictError, config_notification
 from odradek.controller.zk.znodes.payloads import checked_int, checked_ints, encode_object, parse_object
-from odradek.network.protocol.origin_tags import Origin
+from odradek.network.protocol.origin_tags import Ancestor, Origin
 
 logger = logging.getLogger("controller.zk.znodes.origins")
 
@@ -52,8 +52,7 @@ def write_origin_znode(
     if origin is None:
         own = Delete(path, -1 if stored is None else stored.version)
     else:
-        fields = {"copy_id": topic_id.hex(), **origin._asdict(), "topic_id": origin.topic_id.hex()}
-        data = encode_object({"version": 1, **fields})
+        data = _encode(origin, topic_id)
         own = Create(path, data) if stored is None else SetData(path, data, stored.version)
     notification = Create(*config_notification(f"{paths.TOPIC_CONFIG}/{topic}"), sequential=True)
     (response,) = zk.session.submit([Multi((own, notification))])
@@ -66,10 +65,31 @@ def _path(topic: str) -> str:
     return f"{paths.topic(topic)}/origin"
 
 
+def _encode(origin: Origin, copy_id: bytes) -> bytes:
+    ids = {
+        "topic_id": origin.topic_id.hex(),
+        "earlier": [{"topic_id": each.topic_id.hex(), "ends": each.ends} for each in origin.earlier],
+        "successor": origin.successor and origin.successor.hex(),
+    }
+    return encode_object({"version": 1, "copy_id": copy_id.hex(), **origin._asdict(), **ids})
+
+
 def _decode(data: bytes | None, version: int) -> OriginZnode:
+    """The fields from `may_lack` on are optional."""
     value = parse_object(data) or {}
     ends = None if value["ends"] is None else tuple(checked_ints(value["ends"], "ends"))
-    complete_ms = checked_int(value["complete_ms"], "complete_ms")
-    checked_ends = tuple(checked_ints(value["checked_ends"], "checked_ends"))
-    origin = Origin(bytes.fromhex(value["topic_id"]), ends, complete_ms, checked_ends)
+    earlier = (
+        Ancestor(bytes.fromhex(each["topic_id"]), tuple(checked_ints(each["ends"], "ends")))
+        for each in value.get("earlier", ())
+    )
+    origin = Origin(
+        bytes.fromhex(value["topic_id"]),
+        ends,
+        checked_int(value["complete_ms"], "complete_ms"),
+        tuple(checked_ints(value["checked_ends"], "checked_ends")),
+        bool(value.get("may_lack")),
+        tuple(checked_ints(value.get("new_starts", []), "new_starts")),
+        tuple(earlier),
+        bytes.fromhex(value["successor"]) if value.get("successor") else None,
+    )
     return OriginZnode(origin, bytes.fromhex(value["copy_id"]), version)
