@@ -15,9 +15,10 @@ from odradek.cli.replicas.factor_changes import FactorChanger
 from odradek.cli.replicas.reassign import ignore_space_option, throttle_option
 from odradek.cli.schemas.registry_options import admin_of, chosen_registry, registry_options
 from odradek.cli.terminal.output import document, is_for_people, line, warn
+from odradek.cli.terminal.plans import confirm, plan_text
 from odradek.cli.terminal.table import escaped
 from odradek.client.errors import CommandError
-from odradek.cluster_file.edits import Drift, Site
+from odradek.cluster_file.edits import Site
 from odradek.cluster_file.export import unnamed_objects
 from odradek.cluster_file.grammar import json_schema
 from odradek.cluster_file.model import Declaration
@@ -104,7 +105,7 @@ def command(
             _show(rollout, unnamed, dry_run=dry_run)
             rollout.require_no_problems(TOPIC_AND_GROUP_KEYS, with_denials=not dry_run)
             if rollout.edits and not dry_run:
-                _confirm(rollout.drifts, force=force, allow_risky=allow_risky)
+                confirm(rollout.drifts, force=force, allow_risky=allow_risky)
                 _carry_out(rollout)
             elif not dry_run:
                 changer.clear_throttles(_with_factors(declaration))
@@ -121,7 +122,7 @@ def _with_factors(declaration: Declaration) -> list[str]:
 def _show(rollout: Rollout, unnamed: list[tuple[str, str]] | None, *, dry_run: bool) -> None:
     drifts = rollout.drifts
     if drifts:
-        line(_plan_text(drifts))
+        line(plan_text(drifts))
     for kind, name in unnamed or ():
         line(escaped(f"? {kind} {name} is in no file"))
     for note in rollout.findings.notes:
@@ -134,24 +135,6 @@ def _show(rollout: Rollout, unnamed: list[tuple[str, str]] | None, *, dry_run: b
         line(counted(len(drifts), "change") + (f", {risky} of them risky (!)." if risky else "."))
     elif not rollout.problems():
         line("The cluster agrees with the files.")
-
-
-def _plan_text(drifts: list[Drift]) -> str:
-    return "\n".join(escaped(str(each)) + (f"\n    ! {each.risk}" if each.risk else "") for each in drifts)
-
-
-def _confirm(drifts: list[Drift], *, force: bool, allow_risky: bool) -> None:
-    """A risky change is made only if a person at a terminal has seen it, or with its option."""
-    if (risky := sum(bool(each.risk) for each in drifts)) and not allow_risky and (force or not sys.stdin.isatty()):
-        raise CommandError(f"nothing was changed: to make the {counted(risky, 'risky change')}, pass --allow-risky")
-    if force:
-        return
-    if not is_for_people():
-        click.echo(_plan_text(drifts), err=True)
-    try:
-        click.confirm("Make these changes?", abort=True, err=True)
-    except click.Abort:
-        raise CommandError("nothing was changed; use --force to skip the confirmation", exit_code=130) from None
 
 
 def _carry_out(rollout: Rollout) -> None:
