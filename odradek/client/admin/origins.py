@@ -13,7 +13,12 @@ from odradek.network.protocol.messages.incremental_alter_configs import Incremen
 from odradek.network.protocol.origin_tags import Origin, TopicOrigin, TopicOrigins
 from odradek.network.protocol.replica_tags import carried, tags_of
 
-__all__ = ["Origin", "read_origins", "require_filling", "write_origin", "write_origins"]
+__all__ = ["Origin", "is_odradek", "read_origins", "require_filling", "write_origin", "write_origins"]
+
+
+def is_odradek(client: ClusterClient) -> bool:
+    """Return whether the brokers are Odradek's, and later than 0.12.0. It takes no rights. Raises OSError."""
+    return _answers(client.call_any(_question(()))) is not None
 
 
 def read_origins(client: ClusterClient, topics: Iterable[str]) -> dict[str, Origin]:
