@@ -121,7 +121,7 @@ class _Builder:
             key, value = self.value(event, depth + 1), self.value(next(self.events), depth + 1)
             name = event.value if isinstance(event, yaml.ScalarEvent) else key.text
             value.line = key.line
-            if not name:
+            if not name and key.value != "":
                 raise key.error("a key must be a text that is not empty")
             if name == _MERGE and isinstance(event, yaml.ScalarEvent) and event.implicit[0]:
                 for source in value.items:

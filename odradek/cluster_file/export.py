@@ -13,7 +13,7 @@ from odradek.client.admin.topics import REGISTRY_TOPICS
 from odradek.client.admin.users import list_users
 from odradek.client.errors import CommandError
 from odradek.cluster_file.edits import DENIALS, Findings, Site, plain_error
-from odradek.cluster_file.model import AclRule, Declaration, Secret, TopicSpec, UserSpec
+from odradek.cluster_file.model import AclRule, Declaration, QuotaEntity, Secret, TopicSpec, UserSpec, variable_stem
 from odradek.cluster_file.sections.configs import NO_GROUP_CONFIGS, overrides, read_configs
 from odradek.cluster_file.sections.topics import read_topics, replica_counts
 from odradek.network.client.cluster_client import ClusterClient
@@ -59,7 +59,7 @@ def read_cluster(
         _topics(site, topics, in_effect, warn),
         section("users", "Describe on the cluster", lambda: _users(site)),
         section("ACLs", "Describe on the cluster", lambda: _by_principal(list_acls(site.ask))),
-        section("quotas", "DescribeConfigs on the cluster", lambda: _with_values(list_quotas(site.ask))),
+        section("quotas", "DescribeConfigs on the cluster", lambda: _quotas(site, warn)),
         section("configs of groups", "DescribeConfigs on the cluster", lambda: _groups(site, warn)),
     )
 
@@ -68,7 +68,9 @@ def unnamed_objects(site: Site, declaration: Declaration, warn: Callable[[str], 
     """The kind and name of all that the cluster has and the declaration lacks. Subjects need the site's registry."""
     has, named = read_cluster(site.client, warn=warn), declaration.origins
     found = [("topic", name) for name in has.topics]
-    found += [("principal", each) for each in {*has.acls, *(f"User:{name}" for name in has.users)}]
+    found += [
+        ("principal", each) for each in {*has.acls, *(f"User:{it}" for it in has.users if ("user", it) not in named)}
+    ]
     found += [("quota", str(entity)) for entity in has.quotas]
     found += [("group", name) for name in has.groups]
     found += [("subject", name) for name in site.registry.subjects()] if site.registry else []
@@ -103,11 +105,14 @@ def _topics(
 
 def _users(site: Site) -> dict[str, UserSpec]:
     credentials = list_users(site.ask)
-    stems = unique_names(credentials, lambda name: re.sub("[^A-Z0-9]", "_", name.upper()))
-    return {
-        name: UserSpec(Secret(re.sub("^(?=[0-9])", "_", f"{stems[name]}_PASSWORD")), dict(each))
-        for name, each in credentials.items()
-    }
+    variables = password_variables(credentials)
+    return {name: UserSpec(Secret(variables[name]), dict(each)) for name, each in credentials.items()}
+
+
+def password_variables(users: Iterable[str]) -> dict[str, str]:
+    """The name of a variable for each user's password."""
+    stems = unique_names(users, variable_stem)
+    return {name: re.sub("^(?=[0-9])", "_", f"{stem}_PASSWORD") for name, stem in stems.items()}
 
 
 def unique_names(names: Iterable[str], simplify: Callable[[str], str]) -> dict[str, str]:
@@ -129,6 +134,13 @@ def _by_principal(rules: set[AclRule]) -> dict[str, frozenset[AclRule]]:
     for rule in rules:
         found.setdefault(rule.principal, set()).add(rule)
     return {principal: frozenset(each) for principal, each in found.items()}
+
+
+def _quotas(site: Site, warn: Callable[[str], None]) -> dict[QuotaEntity, dict[str, float]]:
+    found = _with_values(list_quotas(site.ask))
+    if found.pop(QuotaEntity(), None):  # such as Redpanda's client-id-prefix
+        warn("the quotas of others than users, client ids and IP addresses are left out")
+    return found
 
 
 def _with_values(found: dict[K, dict[str, V]]) -> dict[K, dict[str, V]]:

@@ -24,6 +24,8 @@ def _one_or_more(about: str, item: Form) -> Form:
 
 
 _NAME = TextForm("")
+_ANY = r"[\s\S]*"
+"""Brokers also accept an empty name for a client id, a user and a host."""
 _TOPIC = TextForm("", r"(?!\.\.?$)[a-zA-Z0-9._-]{1,249}", "at most 249 letters, digits, '.', '_' and '-'")
 _TOPICS = TextForm("", r"[a-zA-Z0-9._-]{1,249}\*?|\*", "a topic's name, or a prefix followed by *")
 _PREFIXES = "A name that ends with * is a prefix."
@@ -47,7 +49,7 @@ _ACL = KeysForm(
         "operations": _one_or_more("What is allowed or denied.", OPERATION),
         "permission": PERMISSION,
         "pattern": PATTERN,
-        "host": TextForm("The client's IP address. Default: any."),
+        "host": TextForm("The client's IP address. Default: any.", _ANY),
     },
     required=("operations",),
 )
@@ -71,15 +73,15 @@ RIGHTS: dict[str, Form] = {
     "acls": ListForm("Further ACLs. With produces and consumes, these are all that it has; others are removed.", _ACL),
 }
 
-_NUMBER = TextForm("", r"[0-9][0-9_]{0,24}(\.[0-9]+)?([eE][+-]?[0-9]{1,2})?", "a number")
+_NUMBER = TextForm("", r"-?([0-9][0-9_]{0,308}(\.[0-9]+)?([eE][+-]?[0-9]{1,3})?|inf|nan)", "a number")
 _CLIENT_QUOTAS = ("producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate")
 _ALL_QUOTAS = "All its quotas; others are removed."
 _OR_DEFAULT = f"A name, or {DEFAULT_ENTITY}."
 _QUOTA = KeysForm(
     "The quotas of a user, a client id, both together, or an IP address.",
     {
-        "user": TextForm(_OR_DEFAULT),
-        "client-id": TextForm(_OR_DEFAULT),
+        "user": TextForm(_OR_DEFAULT, _ANY),
+        "client-id": TextForm(_OR_DEFAULT, _ANY),
         "ip": TextForm(f"An address, or {DEFAULT_ENTITY}."),
         "quotas": KeysForm(_ALL_QUOTAS, dict.fromkeys((*_CLIENT_QUOTAS, "connection_creation_rate"), _NUMBER)),
     },
@@ -140,10 +142,10 @@ FILE = KeysForm(
     "What a cluster has, for `odradek apply`. Keys that begin with x- are ignored, and can hold anchors.",
     {
         "topics": NamesForm("Topics by name.", _TOPIC, _TOPIC_KEYS),
-        "users": NamesForm("Users by name.", _NAME, _USER),
+        "users": NamesForm("Users by name.", TextForm("", _ANY), _USER),
         "principals": NamesForm(
             "The rights of principals that are no users.",
-            TextForm("", r"[^:]+:[\s\S]*", "TYPE:NAME, such as Group:operators"),
+            TextForm("", r"[^:]*:[\s\S]*", "TYPE:NAME, such as Group:operators"),
             KeysForm("", RIGHTS),
         ),
         "quotas": ListForm("Quotas of others than single users.", _QUOTA),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -60,6 +61,11 @@ class Secret:
             return None
         except (OSError, TextError) as error:
             raise CommandError(f"password file {self.file}: {error}", exit_code=2) from None
+
+
+def variable_stem(user: str) -> str:
+    """How the variable begins that an export names for a user's password."""
+    return re.sub("[^A-Z0-9]", "_", user.upper())
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,6 +23,7 @@ from odradek.cluster_file.model import (
     SubjectSpec,
     TopicSpec,
     UserSpec,
+    variable_stem,
 )
 from odradek.cluster_file.rights import rights_of
 from odradek.network.inputs.limits import read_at_most
@@ -84,7 +85,7 @@ class _FileReader:
         for name, each in document.get("principals").pairs.items():
             self._add_principal(name, each)
         for each in document.get("quotas").items:
-            entity = QuotaEntity(*(each.get(kind).text or None for kind in ENTITY_TYPES))
+            entity = QuotaEntity(*(each.get(kind).text if kind in each.pairs else None for kind in ENTITY_TYPES))
             if not entity.parts or (entity.ip and len(entity.parts) > 1):
                 raise each.error("a quota needs a user, a client-id, both of them, or an ip")
             self._add_quotas(entity, each.get("quotas"))
@@ -124,11 +125,19 @@ class _FileReader:
             self._rights[principal] = written
 
     def _add_user(self, name: str, written: Written) -> None:
-        if name.startswith("User:"):
-            raise written.error(f"write the user's name without its type: {name.removeprefix('User:')}")
-        if f"User:{name}" == EVERYBODY and not written.pairs.keys() <= RIGHTS.keys():
+        # Brokers accept any name for a SCRAM user. An odd one is meant if its password's variable repeats it.
+        is_meant = written.get("password").get("env").text.startswith(f"{variable_stem(name)}_")
+        if name.startswith("User:") or not name:
+            if not is_meant or not RIGHTS.keys().isdisjoint(written.pairs):
+                bare = name.removeprefix("User:")
+                raise written.error(
+                    f"write the user's name without its type: {bare}" if bare else "a user needs a name"
+                )
+            self._claim("user", name, written)  # its rights are under `principals`
+        elif f"User:{name}" == EVERYBODY and not is_meant and not written.pairs.keys() <= RIGHTS.keys():
             raise written.error(f"the user * can have only rights; default quotas go to `user: {DEFAULT_ENTITY}`")
-        self._add_principal(f"User:{name}", written)
+        else:
+            self._add_principal(f"User:{name}", written)
         if "quotas" in written.pairs:
             self._add_quotas(QuotaEntity(user=name), written.get("quotas"))
         password, given = written.get("password"), written.get("mechanisms")

@@ -58,7 +58,8 @@ def _long_form(principal: str, written: Written) -> Iterator[AclRule]:
         raise written.error("an ACL needs at least one operation")
     name, pattern = _name_and_pattern(written.get(kinds[0]), PATTERN.chosen(written.get("pattern")))
     name = CLUSTER_NAME if kinds == ["cluster"] else name
-    permission, host = PERMISSION.chosen(written.get("permission")) or ALLOW, written.get("host").text or "*"
+    permission = PERMISSION.chosen(written.get("permission")) or ALLOW
+    host = written.get("host").text if "host" in written.pairs else "*"
     for each in written.get("operations").items:
         yield AclRule(principal, kinds[0], name, str(OPERATION.chosen(each)), pattern, permission, host)
 

@@ -37,6 +37,6 @@ def _edit(site: Site, entity: QuotaEntity, present: dict[str, float], wanted: di
     drifts = []
     for key, value in values.items():
         before, after = (None if each is None else quota_text(each) for each in (present.get(key), value))
-        risk = "a quota of 0 locks clients out" if value == 0 else ""
+        risk = "a quota of 0 or less locks clients out" if value is not None and value <= 0 else ""
         drifts.append(Drift("quota", str(entity), key, before, after, risk))
     return QuotaEdit(Phase.QUOTAS, tuple(drifts), entity, values) if values else None

@@ -13,8 +13,9 @@ from hypothesis import strategies as st
 from odradek.client.admin.acls import OPERATIONS, PATTERNS, PERMISSIONS
 from odradek.client.errors import CommandError
 from odradek.cluster_file import documents, reading
+from odradek.cluster_file.export import password_variables
 from odradek.cluster_file.grammar import json_schema
-from odradek.cluster_file.model import AclRule, Declaration, QuotaEntity, TopicSpec
+from odradek.cluster_file.model import AclRule, Declaration, QuotaEntity, Secret, TopicSpec, UserSpec
 from odradek.cluster_file.reading import parse_text, read_files
 from odradek.cluster_file.writing import to_text
 from tests import sized
@@ -238,3 +239,40 @@ def test_what_is_written_is_read_back(topics, rules, rates, groups):
     quotas = {entity: {"request_percentage": rate} for entity, rate in rates.items()}
     declaration = Declaration(topics, acls=acls, quotas=quotas, groups=groups)
     assert parse_text(to_text(declaration), "c.yaml") == declaration
+
+
+@pytest.mark.parametrize("name", ["User:alice", "User:", "User:*", "*", "", " ", "<<", "null", "a\nb", "x" * 2000])
+def test_an_export_with_an_odd_name_is_read_back(name):
+    principals = [f"User:{name}", f":{name}", "User:alice"]
+    declaration = Declaration(
+        users={each: UserSpec(Secret(env)) for each, env in password_variables([name, "alice", "user_alice"]).items()},
+        acls={each: frozenset({AclRule(each, "topic", "t", "read", host=name)}) for each in principals},
+        quotas={
+            QuotaEntity(user=name): {"producer_byte_rate": -1.0},
+            QuotaEntity(client_id=name): {"request_percentage": 1e300},
+            QuotaEntity(name, name): {"request_percentage": 1e-300, "controller_mutation_rate": float("inf")},
+        },
+    )
+    assert parse_text(to_text(declaration), "c.yaml") == declaration
+
+
+def test_the_export_in_an_earlier_backup_is_read():
+    found = parse_text(
+        """\
+users:
+  User:alice:
+    password: {env: USER_ALICE_PASSWORD}
+    quotas: {producer_byte_rate: 5}
+principals:
+  User:User:alice:
+    acls:
+    - {topic: t, operations: [read]}
+""",
+        "backup",
+    )
+    assert (list(found.users), list(found.acls)) == (["User:alice"], ["User:User:alice"])
+
+
+@pytest.mark.parametrize("keys", ["password: {env: ALICE}", "password: {env: USER_ALICE_PASSWORD}, produces: [t]"])
+def test_a_principal_in_place_of_a_user_is_still_refused(keys):
+    assert "write the user's name without its type: alice" in refusal(f"users: {{'User:alice': {{{keys}}}}}")
