@@ -43,6 +43,8 @@ CLAIMS_RELEASE = "02057fe"
 PORTIONS_RELEASE = "d24883c"
 # The first with the catalogs of archives, the keys of upserts, and the highest schema ids. The last without a journal.
 CATALOGS_RELEASE = "35daf44"
+# The first with a journal, origins, backups and cluster files. The last without closed topics.
+JOURNAL_RELEASE = "15844f9"
 RELEASES = [
     JAVA_RELEASE,
     EMBEDDED_RELEASE,
@@ -57,6 +59,7 @@ RELEASES = [
     CLAIMS_RELEASE,
     PORTIONS_RELEASE,
     CATALOGS_RELEASE,
+    JOURNAL_RELEASE,
 ]
 FIXTURES = GOLDEN / "releases"
 
