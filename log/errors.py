@@ -96,7 +96,7 @@ class RecordBatchTooLargeError(LogError):
 
 
 class FillError(LogError):
-    """Copied batches do not continue a log that is being filled, or a producer writes to one."""
+    """Copied batches do not continue a log that is being filled, or a producer writes to such or a closed log."""
 
     error_name = "POLICY_VIOLATION"
 

@@ -65,12 +65,12 @@ def _give_up(call: Call[DeleteRecordsRequest], asked: GiveUp) -> None:
 def _may_delete(call: Call[DeleteRecordsRequest], topic: str) -> bool:
     """Whether the caller has `Delete`, or else `Alter` and `AlterConfigs` on a topic that is being filled.
 
-    `Alter` alone is not enough, because it can mark any topic. `AlterConfigs` could delete the records by retention.
+    `Alter` is not enough, because a writer can mark any topic with it. `AlterConfigs` could delete by retention.
     """
     broker = call.broker
     authorize = partial(broker.authorizer.authorize, call.connection, resource=ResourceType.TOPIC, name=topic)
-    marked_id = broker.replica_manager.log_manager.env.filling.get(topic)
-    is_filling = marked_id is not None and broker.metadata_cache.snapshot.topic_names.get(marked_id) == topic
+    marked_id, is_closed = broker.replica_manager.log_manager.env.marks.get(topic, (b"", True))
+    is_filling = not is_closed and broker.metadata_cache.snapshot.topic_names.get(marked_id) == topic
     may_fill = is_filling and all(authorize(it, explicit=False) for it in (Operation.ALTER, Operation.ALTER_CONFIGS))
     return may_fill or authorize(Operation.DELETE)
 

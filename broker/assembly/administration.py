@@ -10,7 +10,6 @@ from typing import Any
 
 from odradek.broker.admin.auto_topic_creation import AutoTopicCreation
 from odradek.broker.admin.configs import ConfigAdmin
-from odradek.broker.admin.origins import OriginAdmin
 from odradek.broker.admin.topics import CreationRetries, TopicAdmin, validator
 from odradek.broker.assembly.purgatories import start_purgatory
 from odradek.broker.assembly.reconfiguration import Parts, Reconfiguration
@@ -58,8 +57,6 @@ def start_administration(
     context.config_view = ConfigView(config, context.has_kafka4)
     source = make_producer_id_source(config, channel, zk, scheduler, lambda: context.broker_epoch)
     context.producer_ids = ProducerIdManager(source, scheduler, context.clock)
-    logs = context.replica_manager.log_manager.env
-    context.origin_admin = OriginAdmin(zk, logs.filling, logs.copies)
     context.share_settings = ShareGroupSettings(config)
 
 

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 
+from odradek.broker.admin.origins import OriginAdmin
 from odradek.broker.assembly.http import zookeeper_check
 from odradek.broker.assembly.settings import controller_config, supported_features
 from odradek.broker.assembly.stopping import Started
@@ -72,6 +73,16 @@ def keep_producer_ids_new(context: BrokerContext, logs: LogManager) -> None:
 
     context.zk.register_session_handler(SessionHandler("producer-ids", after_new_session=skip))
     skip()
+
+
+def keep_origins_current(context: BrokerContext, logs: LogManager) -> None:
+    """Read the origins in each new ZooKeeper session, so that a broker that returns leads no closed topic unawares.
+
+    Call before the controller starts, whose handler registers the broker again.
+    """
+    partitions = context.replica_manager.partitions
+    origins = context.origin_admin = OriginAdmin(context.zk, partitions, logs.env.marks, logs.env.copies)
+    context.zk.register_session_handler(SessionHandler("origins", after_new_session=origins.read_own))
 
 
 def register(context: BrokerContext, info: BrokerInfo, must_stop: Callable[[], bool]) -> int:

@@ -25,7 +25,7 @@ from odradek.controller.elections.quorum import machines_of, settled_min_isr, sp
 from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.deletion.cuts import keep_gap, start_after_remote
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
-from odradek.log.partition.filling import fill
+from odradek.log.partition.filling import obey_mark
 from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.leader_appends import LogAppendInfo, Run, is_flush_due, write_run
 from odradek.log.partition.leader_epoch import EpochEntry
@@ -341,7 +341,7 @@ class Partition(LeaderSyncs):
                 log = self._led_log()
             has_enough = not self.remote_replicas or self.suffice(log, self.isr_state.isr)
             batches, epoch = run.batches if has_enough else self._below_min_isr(run, log), self.replica.leader_epoch
-            write_run(log, run, fill(log, run, batches, epoch) if log.env.filling else batches, epoch)
+            write_run(log, run, obey_mark(log, run, batches, epoch) if log.env.marks else batches, epoch)
             if run.special_results and all(map(run.has_failed, run.batches)):
                 return False
             if is_flush_due(log):

@@ -21,6 +21,7 @@ from odradek.broker.assembly.cluster import (
     apply_features,
     finalize_initial_features,
     hand_over_leadership,
+    keep_origins_current,
     keep_producer_ids_new,
     make_controller,
     refuse_old_protocol,
@@ -382,6 +383,7 @@ class BrokerServer:
         info = self.broker_info = broker_info(config, ports, context.features.levels)
         self._succession.record(self.session, config.broker_id, self.log_manager.live_log_dirs)
         keep_producer_ids_new(context, self.log_manager)
+        keep_origins_current(context, self.log_manager)
         self._succession.hold_back(self.session)
         resumed = resume(self.zk, self.log_manager, partial(register, context, info, self._must_stop))
         context.broker_epoch = resumed.broker_epoch

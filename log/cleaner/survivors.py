@@ -101,7 +101,7 @@ class RetentionRules:
 
         `flags` is 0 for the superseded ones of its records, which begin at index `start` of the scan.
         """
-        if is_gap(batch):  # only the last one leads readers on, and no two may come to lie side by side
+        if is_gap(batch):  # only the last one leads readers on
             return batch.view if batch.last_offset >= self.offsets.latest_offset else None
         outlived = False
         if batch.is_control:

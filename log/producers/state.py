@@ -170,6 +170,10 @@ class ProducerStateManager:
         return bool(self._unstable)
 
     @property
+    def has_open_transaction(self) -> bool:
+        return self._unstable is not None and self._unstable.oldest_producer is not None
+
+    @property
     def first_unstable_offset(self) -> int | None:
         """The first offset of the oldest transaction that is open, or ended at or above the high watermark."""
         return None if self._unstable is None else self._unstable.first_offset

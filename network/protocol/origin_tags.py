@@ -130,3 +130,7 @@ class TopicOrigin(Struct):
 
 class TopicOrigins(Message, flexible=0):
     topics: list[TopicOrigin] = array(TopicOrigin)
+    awaits_appends: bool = boolean(tag=0)
+    """In a question: answer only once no append is under way that these origins would have refused."""
+    can_close: bool = boolean(tag=1)
+    """In a response: the broker knows closed topics, and the other tagged fields of an origin."""

@@ -1,7 +1,8 @@
 """Every tested client reads the copies that `odradek migrate` and `odradek backup restore` make.
 
 The copies have gaps for markers and aborted records, a gap above 2^31 and a far start. One is then compacted, one is
-tiered, and two are repaired. Each ends with a gap, after which a producer has added a record.
+tiered, and two are repaired. Each ends with a gap, after which a producer has added a record. Two more have gap batches
+side by side, as after switches there and back.
 """
 
 import asyncio
@@ -83,6 +84,22 @@ def write_wide(cluster):
     wire.call(cluster.brokers[0], start_request("wide", FAR), 2)
 
 
+def write_switched(cluster, topic, configs):
+    """Runs of one to five gap batches lie before, between and behind the records. Returns those."""
+    set_origin(cluster, cluster.create_topic(topic, [[1, 0]], configs=configs))
+    end, records = 0, []
+    for run_length in [2, 3, 1, 5, 2] * 8:
+        gaps = [gap_batch(at, at + 2, wire.now_ms()) for at in range(end, end + 2 * run_length, 2)]
+        for batch in (*gaps, copied(end + 2 * run_length, size=0)):
+            assert not fill(cluster, topic, end, batch).error_code
+            end = next(iter_batches(batch)).next_offset
+        records.append((end - 1, str(end - 1)))
+    fill(cluster, topic, end, gap_batch(end, end + 1), gap_batch(end + 1, end + 2))
+    assert len(up_to_the_end(cluster.bootstrap, topic)) == len(records)
+    fill(cluster, topic, end + 2, copied(end + 2, size=0))
+    return [*records, (end + 2, str(end + 2))]
+
+
 def up_to_the_end(bootstrap, topic):
     """The committed records. A consumer must find the end also behind a last gap."""
     settings = {"bootstrap.servers": bootstrap, "group.id": "unused", "enable.partition.eof": True}
@@ -148,6 +165,8 @@ def copies(zookeeper, tmp_path_factory):
             assert wire.produce(leader, f"{name}-copy", copied(0, key=b"last", size=1850)).base_offset == end
             last = wire.records_of(wire.fetch(leader, f"{name}-copy", end))[0].value
             expected[f"{name}-copy"] = [(it.offset(), it.value().decode()) for it in messages] + [(end, last.decode())]
+        for topic, configs in {"switched": {}, "switched-small": SMALL}.items():
+            expected[topic] = write_switched(cluster, topic, configs)
         damage_and_repair(cluster, ["repaired-copy", "wide-repaired-copy"])
         tiering.wait_tiered(cluster.brokers, "wide-tiered-copy", BEYOND + 200)
         kept = len(expected["compacted-copy"])
@@ -157,10 +176,10 @@ def copies(zookeeper, tmp_path_factory):
         yield Copies(cluster, expected)
 
 
-def test_no_two_empty_batches_lie_side_by_side(copies):
+def test_only_the_switched_topics_have_two_empty_batches_side_by_side(copies):
     for topic in copies.expected:
         counts = [each.record_count for each in iter_batches(log_content(copies.cluster.brokers[1], topic, 0))]
-        assert (0, 0) not in itertools.pairwise(counts), topic
+        assert ((0, 0) in itertools.pairwise(counts)) == topic.startswith("switched"), topic
         assert 0 in counts or topic == "wide-tiered-copy"
 
 
@@ -254,17 +273,17 @@ def test_another_client_reads_them(request, copies, library, isolation):
 def test_kafka_go_waits_at_a_last_gap_without_starting_again(copies, go_reader):
     cluster = copies.cluster
     set_origin(cluster, topic := cluster.create_topic(assignment=[[0]]))
-    fill(cluster, topic, 0, copied(0, 1, 2, size=0), gap_batch(3, 4))
-    command = [go_reader, "kafka-go", cluster.bootstrap, "read_committed", f"{topic}:4"]
+    fill(cluster, topic, 0, copied(0, 1, 2, size=0), gap_batch(3, 4), gap_batch(4, 5))
+    command = [go_reader, "kafka-go", cluster.bootstrap, "read_committed", f"{topic}:5"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as reader:
         try:
             lines = [reader.stdout.readline() for _ in range(3)]
             wire.pause(2)
-            fill(cluster, topic, 4, copied(4, size=0))
+            fill(cluster, topic, 5, copied(5, size=0))
             lines.append(reader.stdout.readline())
         finally:
             reader.kill()
-    assert [int(each.split()[1]) for each in lines] == [0, 1, 2, 4]
+    assert [int(each.split()[1]) for each in lines] == [0, 1, 2, 5]
 
 
 @ISOLATIONS

@@ -4,7 +4,7 @@ import pytest
 from confluent_kafka import KafkaException
 
 from odradek.broker.security.authorization import Operation
-from odradek.client.admin.origins import Origin, read_origins, require_filling
+from odradek.client.admin.origins import Origin, read_origins, require_filling, write_origins
 from odradek.client.errors import CommandError
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.stored_checks import gap_batch
@@ -106,6 +106,27 @@ def test_no_gap_batch_is_alone_in_a_response_unless_it_leads_to_the_end(cluster)
     assert (ends(FAR + 1, version=11), ends(FAR + 1, version=10)) == ([FAR + 3], [])
 
 
+def test_gap_batches_may_follow_each_other_and_kafka_go_gets_no_two_together(cluster):
+    topic, (broker,) = marked(cluster), cluster.brokers
+    assert fill(cluster, topic, 0, copied(0), *(gap_batch(at, at + 1) for at in range(1, 2000))).error_code == E.NONE
+    fill(cluster, topic, 2000, gap_batch(2000, 2005), copied(2005), gap_batch(2006, 2007), gap_batch(2007, 2009))
+
+    def ends(offset, **options):
+        return [each.next_offset for each in iter_batches(wire.fetch(broker, topic, offset, **options).records or b"")]
+
+    assert [ends(offset, version=10) for offset in (0, 1, 2006)] == [[1], [2006], []]
+    assert ends(1, partition_max_bytes=1) == [2006]
+    assert ends(2006)[-1] == 2009
+
+
+def test_more_topics_than_fit_into_a_request_are_marked_and_read(cluster):
+    topic = cluster.create_topic()
+    names = [*(f"absent-{number}" for number in range(250)), topic]
+    with cluster.client() as client:
+        assert write_origins(client, dict.fromkeys(names, Origin(ORIGIN_ID))).keys() == set(names[:-1])
+        assert read_origins(client, names) == {topic: Origin(ORIGIN_ID)}
+
+
 def test_a_refused_transaction_leaves_no_marker(cluster):
     topic = marked(cluster)
     producer = transactional_producer(cluster.bootstrap, topic)
@@ -139,13 +160,14 @@ def test_an_origin_changes_only_forwards_and_goes_with_its_topic(cluster):
     assert origin_of(cluster, filling) is None
 
 
-def test_marking_and_filling_need_alter_and_any_reader_learns_the_origin(make_cluster):
+def test_marking_and_filling_need_alter_and_write_and_any_reader_learns_the_origin(make_cluster):
     cluster = make_cluster(
         ["odradek"], settings={**secured.SETTINGS, "super.users": "", "allow.everyone.if.no.acl.found": "true"}
     )
     topic, (broker,) = cluster.create_topic(configs={"cleanup.policy": "compact"}), cluster.brokers
     rights = {"127.0.1.1": Operation.ALTER, "127.0.1.2": Operation.WRITE, "127.0.1.3": Operation.READ}
     grants = [*rights.items(), ("127.0.1.5", Operation.ALTER), ("127.0.1.5", Operation.ALTER_CONFIGS)]
+    grants += [("127.0.1.1", Operation.WRITE), ("127.0.1.5", Operation.WRITE), ("127.0.1.6", Operation.ALTER)]
     cluster.create_acls(*(creation(topic, "User:*", host=host, operation=it) for host, it in grants))
     mark = tags_of(TopicOrigins(topics=[TopicOrigin.of(topic, Origin(ORIGIN_ID))]))
 
@@ -166,7 +188,7 @@ def test_marking_and_filling_need_alter_and_any_reader_learns_the_origin(make_cl
     denied = E.TOPIC_AUTHORIZATION_FAILED
     assert codes("127.0.1.1") == [E.NONE, E.NONE, denied, Origin(ORIGIN_ID)]
     assert codes("127.0.1.5") == [E.NONE] * 3 + [Origin(ORIGIN_ID)]
-    assert codes("127.0.1.2") == codes("127.0.1.3") == [denied] * 3 + [Origin(ORIGIN_ID)]
+    assert codes("127.0.1.2") == codes("127.0.1.3") == codes("127.0.1.6") == [denied] * 3 + [Origin(ORIGIN_ID)]
     assert codes("127.0.1.4") == [denied] * 4
 
 

@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from odradek.broker.replication.availability import lock_for_read
 from odradek.broker.replication.leader.cold_reads import ColdRead, UnlockedRead
-from odradek.broker.replication.leader.gap_reads import offset_behind_gap
+from odradek.broker.replication.leader.gap_reads import offset_behind_gaps
 from odradek.broker.replication.leader.isr_changes import update_follower
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.replica.remote_tier import AwaitedRead, RemoteRead, RemoteTier, remote_tier_of
@@ -64,6 +64,7 @@ def read_records(
     moved: list[TopicPartition] | None = None,
     defers: bool = False,
     copy_bytes: int = 0,
+    passes_gaps: bool = True,
 ) -> LogReadResult:
     """Read up to `max_bytes` for a fetch; a follower's progress is noted unless the answer diverges.
 
@@ -117,10 +118,10 @@ def read_records(
             update_follower(
                 partition, follower, place, follower_start, fetch_time_ms, leader_end, params.replica_epoch, log, moved
             )
-    if log.env.copies and (behind := offset_behind_gap(log, result, params, max_bytes)) is not None:
+    while log.env.copies and passes_gaps and (behind := offset_behind_gaps(log, result, params, max_bytes)) is not None:
         result.release()
         later = data._replace(fetch_offset=behind, last_fetched_epoch=-1)
-        return read_records(partition, params, later, max_bytes, min_one_message, 0, False, None, defers)
+        result = read_records(partition, params, later, max_bytes, min_one_message, 0, False, None, defers, 0, False)
     return result
 
 

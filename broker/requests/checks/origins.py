@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Iterable
+from typing import Any, Final
 
 from odradek.broker.cluster.zookeeper_errors import client_error_of
 from odradek.broker.requests.checks.access import require
@@ -13,40 +14,51 @@ from odradek.controller.zk.session import ZkError
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.origin_tags import TopicOrigin, TopicOrigins
 
+FILLING_RIGHTS: Final = (Operation.ALTER, Operation.WRITE)
+"""What marking, closing and filling need on a topic."""
+
 
 def describe_origins(call: Call[Any], asked: TopicOrigins) -> TopicOrigins:
     """Return each topic's origin. That needs `Describe`, which every reader has. An unknown topic is no copy."""
-    answers = {}
-    for each in asked.topics:
-        try:
-            _admit(call, Operation.DESCRIBE, each.topic)
-            answers[each.topic] = TopicOrigin(topic=each.topic)
-        except ApiError as error:
-            answers[each.topic] = _failed(each.topic, error)
-    admitted = [topic for topic, answer in answers.items() if not answer.error_code]
+    answers, admitted = _admit(call, (Operation.DESCRIBE,), asked)
     try:
-        answers |= {topic: TopicOrigin.of(topic, it) for topic, it in call.broker.origin_admin.read(admitted).items()}
+        found = call.broker.origin_admin.read(list(admitted))
     except ZkError as error:
         answers |= {topic: _failed(topic, error) for topic in admitted}
-    return TopicOrigins(topics=list(answers.values()))
+    else:
+        answers |= {topic: TopicOrigin.of(topic, origin) for topic, origin in found.items()}
+        if asked.awaits_appends:
+            call.broker.origin_admin.await_appends({topic for topic, origin in found.items() if not origin.is_open})
+    return TopicOrigins(topics=list(answers.values()), can_close=True)
 
 
 def alter_origins(call: Call[Any], wanted: TopicOrigins) -> TopicOrigins:
-    """Change each topic's origin, which needs `Alter`. Other brokers may learn of it after the response."""
-    answers = []
-    for each in wanted.topics:
+    """Change each topic's origin. Brokers, also this one, may learn of it after the response."""
+    answers, admitted = _admit(call, FILLING_RIGHTS, wanted)
+    try:
+        refusals = call.broker.origin_admin.write({topic: each.to_origin() for topic, each in admitted.items()})
+    except ZkError as error:
+        answers |= {topic: _failed(topic, error) for topic in admitted}
+    else:
+        answers |= {topic: _failed(topic, error) for topic, error in refusals.items()}
+    return TopicOrigins(topics=list(answers.values()), can_close=True)
+
+
+def _admit(
+    call: Call[Any], operations: Iterable[Operation], asked: TopicOrigins
+) -> tuple[dict[str, TopicOrigin], dict[str, TopicOrigin]]:
+    """Return an answer for each topic, with the error of one that is refused, and the entries that are admitted."""
+    answers, admitted = {}, {}
+    for each in asked.topics:
         try:
-            _admit(call, Operation.ALTER, each.topic)
-            call.broker.origin_admin.write(each.topic, each.to_origin())
-            answers.append(TopicOrigin(topic=each.topic))
-        except (ApiError, ZkError) as error:
-            answers.append(_failed(each.topic, error))
-    return TopicOrigins(topics=answers)
-
-
-def _admit(call: Call[Any], operation: Operation, topic: str) -> None:
-    require(call, operation, ResourceType.TOPIC, topic)
-    check_topic_name(topic)
+            for operation in operations:
+                require(call, operation, ResourceType.TOPIC, each.topic)
+            check_topic_name(each.topic)
+        except ApiError as error:
+            answers[each.topic] = _failed(each.topic, error)
+        else:
+            answers[each.topic], admitted[each.topic] = TopicOrigin(topic=each.topic), each
+    return answers, admitted
 
 
 def _failed(topic: str, error: Exception) -> TopicOrigin:

@@ -5,10 +5,11 @@ from __future__ import annotations
 from odradek.broker.replication.results import AppendResult
 from odradek.broker.requests.caches.routes import Route, Routes
 from odradek.broker.requests.checks.access import may_write
+from odradek.broker.requests.checks.origins import FILLING_RIGHTS
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import Budget
 from odradek.broker.requests.produce.state import TOPIC_IDS_VERSION, Produce
-from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.broker.security.authorization import ResourceType
 from odradek.log.errors import InvalidRecordError, LogError
 from odradek.log.records.batch import Buffer
 from odradek.log.records.budget import TooCostlyError
@@ -27,7 +28,9 @@ def admit_copy(broker: BrokerContext, routes: Routes, budget: Budget, produce: P
         sent = {routes.find(key, index): records for index, records in dict(partitions).items()}
         produce.topics.append((name, topic_id, list(sent)))
         topic = routes.name_of(key)
-        is_allowed = topic is None or may_write(broker, produce.request, ResourceType.TOPIC, topic, Operation.ALTER)
+        is_allowed = topic is None or all(
+            may_write(broker, produce.request, ResourceType.TOPIC, topic, each) for each in FILLING_RIGHTS
+        )
         for route, records in sent.items():
             if refusal := route.error if is_allowed else ErrorCode.TOPIC_AUTHORIZATION_FAILED:
                 produce.fail(route, AppendResult(refusal))

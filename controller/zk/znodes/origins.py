@@ -1,4 +1,4 @@
-"""A topic's `origin` znode, which Kafka does not have: the topic is a copy, and may still be being filled.
+"""A topic's `origin` znode, which Kafka does not have: the topic is a copy, is being filled, or is closed.
 
 Every controller deletes the znode with the topic. A change comes with the notification for the topic's configs, at
 which Apache Kafka merely reads those again.
@@ -13,7 +13,7 @@ from typing import NamedTuple
 from odradek.controller.zk.ops import Code, Create, Delete, Multi, SetData, WriteOp
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.access import ZnodeAccess, expect
-from odradek.controller.zk.znodes.configs import ConfigConflictError, config_notification
+from odradek.controller.zk.znodes.configs import config_notification
 from odradek.controller.zk.znodes.payloads import checked_int, checked_ints, encode_object, parse_object
 from odradek.network.protocol.origin_tags import Ancestor, Origin
 
@@ -25,6 +25,15 @@ class OriginZnode(NamedTuple):
     copy_id: bytes
     """The id of the topic that has the znode."""
     version: int
+
+
+class OriginChange(NamedTuple):
+    topic: str
+    topic_id: bytes
+    origin: Origin | None
+    """None deletes the znode."""
+    stored: OriginZnode | None
+    """What it replaces."""
 
 
 def read_origin_znodes(zk: ZnodeAccess, topics: Sequence[str]) -> dict[str, OriginZnode]:
@@ -40,13 +49,22 @@ def read_origin_znodes(zk: ZnodeAccess, topics: Sequence[str]) -> dict[str, Orig
     return found
 
 
-def write_origin_znode(
-    zk: ZnodeAccess, topic: str, topic_id: bytes, origin: Origin | None, stored: OriginZnode | None
-) -> None:
-    """Replace the `stored` znode, or without an origin delete it, and notify all brokers.
+def write_origin_znodes(zk: ZnodeAccess, changes: Sequence[OriginChange]) -> list[str]:
+    """Make each change and notify all brokers. Returns the topics whose znodes have changed since they were read.
 
-    Raises `ConfigConflictError` if it has changed since it was read, and `ZkError`.
+    Raises `ZkError`.
     """
+    conflicts = []
+    for change, response in zip(changes, zk.session.submit(list(map(_write_of, changes))), strict=True):
+        if response.code in (Code.BAD_VERSION, Code.NODE_EXISTS, Code.NO_NODE):
+            conflicts.append(change.topic)
+        else:
+            expect(response, _path(change.topic))
+    return conflicts
+
+
+def _write_of(change: OriginChange) -> Multi:
+    topic, topic_id, origin, stored = change
     path = _path(topic)
     own: WriteOp
     if origin is None:
@@ -54,11 +72,7 @@ def write_origin_znode(
     else:
         data = _encode(origin, topic_id)
         own = Create(path, data) if stored is None else SetData(path, data, stored.version)
-    notification = Create(*config_notification(f"{paths.TOPIC_CONFIG}/{topic}"), sequential=True)
-    (response,) = zk.session.submit([Multi((own, notification))])
-    if response.code in (Code.BAD_VERSION, Code.NODE_EXISTS, Code.NO_NODE):
-        raise ConfigConflictError(path)
-    expect(response, path)
+    return Multi((own, Create(*config_notification(f"{paths.TOPIC_CONFIG}/{topic}"), sequential=True)))
 
 
 def _path(topic: str) -> str:

@@ -52,6 +52,9 @@ _MAKING_LOCKS = Lock()
 HELD_RETRY_MS = 500
 """Until the next attempt at a deletion or rename that the holder of a file has refused."""
 
+Mark = tuple[bytes, bool]
+"""The id of a topic that refuses producers, and whether it is closed. Otherwise it is being filled."""
+
 
 class LogEnvironment:
     """What all logs of a broker share: time, background work, the bound on open files, and whom to tell of I/O errors.
@@ -112,8 +115,8 @@ class LogEnvironment:
         self.removable_below: Callable[[TopicPartition], int] = lambda _: MAX_INT64
         """Asked before a cleaning: the other replicas still need the tombstones and markers from this offset on. It
         may wait too."""
-        self.filling: dict[str, bytes] = {}
-        """The id of each topic that is being filled with a copy. Lock-free: single look-ups and changes."""
+        self.marks: dict[str, Mark] = {}
+        """The topics that are closed or being filled with a copy. Lock-free: single look-ups and changes."""
         self.copies: set[str] = set()
         """The topics that are or were filled, and may have gap batches. Lock-free in the same way."""
 

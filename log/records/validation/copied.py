@@ -40,7 +40,7 @@ def check_copied(records: memoryview, follows: int) -> CheckedBatch:
     """
     reader, budget = Reader(b"", _ROOM_BYTES), Budget(0)
     batches: list[CopiedBatch] = []
-    size, at, end, total, was_empty = len(records), 0, follows, 0, False
+    size, at, end, total = len(records), 0, follows, 0
     while at < size or not batches:
         if size - at < HEADER_SIZE:
             raise CorruptRecordError(f"the copied batch after offset {end} is truncated")
@@ -54,9 +54,7 @@ def check_copied(records: memoryview, follows: int) -> CheckedBatch:
             raise InvalidRecordError(f"the copied batch at offset {base} has a producer id or belongs to a transaction")
         if not 0 <= end <= base <= base + delta < MAX_INT64 - 1 or not 0 <= count <= delta + 1:
             raise InvalidRecordError(f"{count} records at the offsets {base} to {base + delta} cannot follow {end}")
-        if was_empty and not count:
-            raise InvalidRecordError(f"the empty batch at offset {base} follows another; some clients fail there")
-        end, total, was_empty = base + delta + 1, total + count, not count
+        end, total = base + delta + 1, total + count
         batches.append((at, stop, base, end, timestamp))
         at = stop
     checked = unread(bytearray(records) if records.readonly else records, traits.REBUILT)

@@ -1,68 +1,84 @@
-"""Reads and changes the origins of topics: which topic each is a copy of, and whether it is still being filled."""
+"""Reads and changes the origins of topics: which topic each is a copy of, and whether it is being filled or closed."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Final
 
 from odradek.client.errors import CommandError
+from odradek.client.offset_request import DEBUGGING_REPLICA, LATEST, ask_broker
+from odradek.client.routing import Failure, is_retriable, leader_of
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.message import Struct
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest
 from odradek.network.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
 from odradek.network.protocol.origin_tags import Origin, TopicOrigin, TopicOrigins
 from odradek.network.protocol.replica_tags import carried, tags_of
 
-__all__ = ["Origin", "is_odradek", "read_origins", "require_filling", "write_origin", "write_origins"]
+__all__ = ["Origin", "is_odradek", "read_origins", "require_filling", "settled_ends", "write_origin", "write_origins"]
+
+_TOPICS_PER_REQUEST: Final = 100
+_READ_COMMITTED: Final = 1
+_OFFSETS_TIMEOUT_MS: Final = 3_000
 
 
 def is_odradek(client: ClusterClient) -> bool:
     """Return whether the brokers are Odradek's, and later than 0.12.0. It takes no rights. Raises OSError."""
-    return _answers(client.call_any(_question(()))) is not None
+    return _ask(client, None, TopicOrigins()) is not None
 
 
 def read_origins(client: ClusterClient, topics: Iterable[str]) -> dict[str, Origin]:
-    """Return the origins of those topics that are copies. Other brokers than Odradek's know of none.
+    """Return the origins of those topics that are copies or closed. Other brokers than Odradek's know of none.
 
     Raises ApiError for a topic that the login may not describe, and OSError.
     """
-    answers = _answers(client.call_any(_question(topics))) or []
-    for error in _errors(answers).values():
-        raise error
-    return {each.topic: origin for each in answers if (origin := each.to_origin()) is not None}
-
-
-def require_filling(client: ClusterClient, topics: Iterable[str] = ()) -> None:
-    """Raise CommandError unless every live broker can take a copy. Each also applies the origins of these topics."""
-    question = _question(topics)
-    for broker in sorted(client.metadata([]).brokers):
-        try:
-            answers = _answers(client.call_broker(broker, question))
-        except ApiError as error:
-            if error.code is ErrorCode.BROKER_NOT_AVAILABLE:  # it reads the origins when it returns
-                continue
-            raise
+    found: dict[str, Origin] = {}
+    for part in _parts(TopicOrigin(topic=each) for each in topics):
+        answers = _ask(client, None, part)
         if answers is None:
+            break
+        for error in _errors(answers).values():
+            raise error
+        found |= {each.topic: origin for each in answers.topics if (origin := each.to_origin()) is not None}
+    return found
+
+
+def require_filling(client: ClusterClient, origins: Iterable[Origin | None] = ()) -> None:
+    """Raise CommandError unless every live broker can take a copy, and would keep and obey origins like these."""
+    is_recent = any(each and (each.may_lack or each.new_starts or each.earlier or each.is_closed) for each in origins)
+    for broker, answer in _ask_all(client, TopicOrigins()):
+        if answer is None:
             raise CommandError(
                 f"broker {broker} of the target cannot keep the offsets of a copy: it is Apache Kafka, or Odradek "
                 "0.12.0 or earlier; upgrade every broker first"
             )
+        if is_recent and not answer.can_close:
+            raise CommandError(
+                f"broker {broker} runs Odradek 0.13.0, which can neither close a topic nor record a copy's gap, losses "
+                "or history; upgrade every broker first"
+            )
 
 
 def write_origins(client: ClusterClient, origins: Mapping[str, Origin | None]) -> dict[str, ApiError]:
-    """Mark topics as being filled, open them, or take their marks back with None. Returns the refusals.
+    """Mark topics as being filled, open or close them, or make them no copies with None. Returns the refusals.
 
-    Every live broker obeys the changes on return. Raises like `require_filling`, and OSError.
+    On return, every live broker obeys the changes, and has finished the appends that began before. Raises like
+    `require_filling`, and OSError; some topics may then have changed.
     """
     if not origins:
         return {}
-    wanted = TopicOrigins(topics=[TopicOrigin.of(topic, origin) for topic, origin in origins.items()])
-    require_filling(client)
-    answers = _answers(client.call_any(IncrementalAlterConfigsRequest(unknown_tags=tags_of(wanted))))
-    if answers is None:
-        raise CommandError("the broker that was asked to store the origins of the topics has ignored them")
-    require_filling(client, origins)
-    return _errors(answers)
+    require_filling(client, origins.values())
+    errors: dict[str, ApiError] = {}
+    for part in _parts(TopicOrigin.of(topic, origin) for topic, origin in origins.items()):
+        answers = carried(client.call_any(IncrementalAlterConfigsRequest(unknown_tags=tags_of(part))), TopicOrigins)
+        if answers is None:
+            raise CommandError("the broker that was asked to store the origins of the topics has ignored them")
+        refusals = _errors(answers)
+        for _, obeyed in _ask_all(client, _order(each.topic for each in part.topics)):
+            errors |= _errors(obeyed or TopicOrigins())
+        errors |= refusals
+    return errors
 
 
 def write_origin(client: ClusterClient, topic: str, origin: Origin | None) -> None:
@@ -71,15 +87,76 @@ def write_origin(client: ClusterClient, topic: str, origin: Origin | None) -> No
         raise error
 
 
-def _question(topics: Iterable[str]) -> DescribeConfigsRequest:
-    return DescribeConfigsRequest(unknown_tags=tags_of(TopicOrigins(topics=[TopicOrigin(topic=it) for it in topics])))
+def settled_ends(client: ClusterClient, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
+    """Return the ends of those partitions whose leader's log end offset, high watermark and last stable offset agree.
+
+    In a closed topic, such an end is final. This is one attempt, which leaves out a partition whose leader does not
+    answer. Raises ApiError for an error that will not pass, and OSError if no broker answers.
+    """
+    wanted = list(partitions)
+    topics = client.metadata({each.topic for each in wanted}).topics
+    by_leader: dict[int, list[TopicPartition]] = {}
+    for partition in wanted:
+        try:
+            by_leader.setdefault(leader_of(topics, partition), []).append(partition)
+        except ApiError as error:
+            _raise_if_final(error)
+    ends: dict[TopicPartition, int] = {}
+    for leader, led in by_leader.items():
+        try:
+            ends |= _settled_at(client, leader, led)
+        except (OSError, ApiError) as error:
+            _raise_if_final(error)
+    return ends
 
 
-def _answers(response: Struct) -> list[TopicOrigin] | None:
-    found = carried(response, TopicOrigins)
-    return None if found is None else found.topics
+def _settled_at(
+    client: ClusterClient, leader: int, partitions: Collection[TopicPartition]
+) -> dict[TopicPartition, int]:
+    """The high watermark lies between the two offsets that are read. The lower one is read first."""
+    for part in _parts(TopicOrigin(topic=name) for name in {each.topic for each in partitions}):
+        # The leader may have been away when the topics were closed.
+        for error in _errors(_ask(client, leader, _order(each.topic for each in part.topics)) or part).values():
+            raise error
+    latest = dict.fromkeys(partitions, LATEST)
+    stable = ask_broker(client, leader, latest, _OFFSETS_TIMEOUT_MS, _READ_COMMITTED)
+    written = ask_broker(client, leader, latest, _OFFSETS_TIMEOUT_MS, replica_id=DEBUGGING_REPLICA)
+    for failure in (stable.failures | written.failures).values():
+        _raise_if_final(failure)
+    return {partition: end for partition, end in stable.found.items() if written.found.get(partition) == end}
 
 
-def _errors(answers: Iterable[TopicOrigin]) -> dict[str, ApiError]:
-    failed = (each for each in answers if each.error_code)
+def _raise_if_final(failure: Failure) -> None:
+    if not is_retriable(failure):
+        raise failure
+
+
+def _parts(topics: Iterable[TopicOrigin]) -> Iterator[TopicOrigins]:
+    listed = list(topics)
+    for first in range(0, len(listed), _TOPICS_PER_REQUEST):
+        yield TopicOrigins(topics=listed[first : first + _TOPICS_PER_REQUEST])
+
+
+def _order(topics: Iterable[str]) -> TopicOrigins:
+    """The question that makes a broker obey the stored origins of these topics."""
+    return TopicOrigins(topics=[TopicOrigin(topic=each) for each in topics], awaits_appends=True)
+
+
+def _ask(client: ClusterClient, broker: int | None, question: TopicOrigins) -> TopicOrigins | None:
+    request = DescribeConfigsRequest(unknown_tags=tags_of(question))
+    return carried(client.call_any(request) if broker is None else client.call_broker(broker, request), TopicOrigins)
+
+
+def _ask_all(client: ClusterClient, question: TopicOrigins) -> Iterator[tuple[int, TopicOrigins | None]]:
+    """Yield each live broker and its answer. One that has left reads the origins when it returns."""
+    for broker in sorted(client.metadata([]).brokers):
+        try:
+            yield broker, _ask(client, broker, question)
+        except ApiError as error:
+            if error.code is not ErrorCode.BROKER_NOT_AVAILABLE:
+                raise
+
+
+def _errors(answers: TopicOrigins) -> dict[str, ApiError]:
+    failed = (each for each in answers.topics if each.error_code)
     return {each.topic: ApiError(ErrorCode.of(each.error_code), each.error_message or each.topic) for each in failed}

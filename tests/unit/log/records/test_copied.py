@@ -25,7 +25,6 @@ from tests.support.filling import copied
         (copied(5, 6) + copied(6), InvalidRecordError),
         (copied(2**63 - 1), InvalidRecordError),
         (copied(5, producer_id=3, producer_epoch=0, base_sequence=0), InvalidRecordError),
-        (gap_batch(5, 6) + gap_batch(6, 7), InvalidRecordError),
     ],
     ids=lambda each: "",
 )
