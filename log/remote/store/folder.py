@@ -74,15 +74,15 @@ class FolderStore:
 
     def put(self, key: str, data: bytes | bytearray | memoryview) -> None:
         path = self._path(key)
-        with self._writing(key), self._temporary(data) as temporary:
-            with self._locked(key):
+        with self._writing(key):
+            with self._temporary(data) as temporary, self._locked(key):
                 self._rename(temporary, path)
             _sync_if_possible(path.parent)
 
     def replace(self, key: str, data: bytes, version: str | None) -> str:
         path = self._path(key)
-        with self._writing(key), self._temporary(data) as temporary:
-            with self._locked(key):
+        with self._writing(key):
+            with self._temporary(data) as temporary, self._locked(key):
                 try:
                     found = _version_of(read_bytes(path))
                 except _ABSENT:
@@ -168,7 +168,10 @@ class FolderStore:
 
     @contextmanager
     def _temporary(self, data: bytes | bytearray | memoryview) -> Iterator[Path]:
-        """A synced file with `data`, which is removed unless it has been renamed."""
+        """A synced file with `data`, which is removed unless it has been renamed.
+
+        Over SMB, nobody else can read it until the block has ended.
+        """
         for number in range(_MAX_WRITERS):
             path = self._own / f"{_TEMPORARY}{0 if IS_WINDOWS else os.getuid()}-{number}"
             with _claimed(path, os.O_CREAT) as fd:
@@ -277,9 +280,10 @@ def _claimed(path: Path, flags: int) -> Iterator[int | None]:
     try:
         try:
             locks.flock(fd, locks.LOCK_EX | locks.LOCK_NB)
-            is_ours = _is_named(fd, path)
-        except BlockingIOError:
+        except (BlockingIOError, PermissionError):  # Linux reports a lock that is held over SMB as EACCES
             is_ours = False
+        else:
+            is_ours = _is_named(fd, path)
         yield fd if is_ours else None
     finally:
         os.close(fd)

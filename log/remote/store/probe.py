@@ -1,4 +1,4 @@
-"""The check at a broker's start that a store has conditional writes. It cannot prove that they are atomic."""
+"""The check that a store has conditional writes. It cannot prove that they are atomic."""
 
 from __future__ import annotations
 
@@ -18,9 +18,17 @@ class Unsupported(StoreError):
 
 
 def probe(store: Store, name: str) -> None:
-    """Write and delete the object `probes/<name>`. No other running process may use the same name.
+    """Raise `UnsuitableStore` if `conditional_write_fault` finds one."""
+    if fault := conditional_write_fault(store, name):
+        needed = "conditional writes (If-Match and If-None-Match)"
+        raise UnsuitableStore(f"tiered storage needs {needed}, but {store} {fault}")
 
-    Raises `UnsuitableStore`, or `StoreError` if the store failed and the probe is to be repeated.
+
+def conditional_write_fault(store: Store, name: str) -> str | None:
+    """Return what the store does wrong, as the rest of a sentence about it, or None.
+
+    It writes and deletes the object `probes/<name>`. No other running process may use the same name. Raises
+    `StoreError` if the store failed and the probe is to be repeated.
     """
     key = f"probes/{name}"
     try:
@@ -29,13 +37,13 @@ def probe(store: Store, name: str) -> None:
             store.delete([key])
             fault = _fault(store, key)
             if fault is None:
-                return
+                break
     except Unsupported:
         fault = "does not implement them"
     finally:
         with suppress(StoreError):  # the next probe deletes it
             store.delete([key])
-    raise UnsuitableStore(f"tiered storage needs conditional writes (If-Match and If-None-Match), but {store} {fault}")
+    return fault
 
 
 def _fault(store: Store, key: str) -> str | None:

@@ -104,6 +104,10 @@ class _Failure(Exception):
         return self.code == "NoSuchKey"
 
 
+class _Mismatch(Conflict):
+    """The server has compared the condition, whereas another conflict may be with a write that is under way."""
+
+
 class S3Store:
     """A `Store` in an S3 bucket. Without `keys`, the role of the machine, container or pod is used.
 
@@ -162,6 +166,8 @@ class S3Store:
         )
         self._takes_checksum: bool | None = None
         """None until a write has shown it. Under the lock."""
+        self._takes_quotes: bool | None = None
+        """None until a write with a version has succeeded. Lock-free: all such writes find the same."""
         self._clock, self._patience_ms = clock, patience_ms
         self._lock, self._warnings = threading.Lock(), News(clock)
         self._keys, self._reread, self._read_ms = keys, None if keys is None else reread, clock.monotonic_ms()
@@ -203,15 +209,40 @@ class S3Store:
             self._write(lambda client: client.put(key, data, use_multipart=False))
 
     def replace(self, key: str, data: bytes, version: str | None) -> str:
+        """Ceph's gateway, and the services built on it, match only an ETag without its quotes.
+
+        That form is tried only if the server has refused the version that it still returns, since another server may
+        ignore a condition that it cannot parse.
+        """
         names_of(key)
-        mode = "create" if version is None else {"e_tag": version}
+        if version is None:
+            return self._put_if(key, data, "create")
+        bare, takes_quotes = version.strip('"'), self._takes_quotes
+        try:
+            written = self._put_if(key, data, {"e_tag": bare if takes_quotes is False else version})
+            self._takes_quotes = takes_quotes is not False
+        except _Mismatch:
+            if takes_quotes is not None or bare == version or not self._has_version(key, version):
+                raise
+            written = self._put_if(key, data, {"e_tag": bare})
+            self._takes_quotes = False
+        return written
+
+    def _has_version(self, key: str, version: str) -> bool:
+        try:
+            return self.get(key).version == version
+        except StoreError:
+            return False
+
+    def _put_if(self, key: str, data: bytes, mode: str | dict[str, str]) -> str:
         try:
             result = self._write(lambda client: client.put(key, data, mode=mode, use_multipart=False))
         except _Failure as failure:
             if failure.status in (304, 409, 412) or failure.is_missing_key:
-                raise Conflict(f"{key} in {self} was changed by another write") from None
-            kind = Unsupported if failure.status == 501 or failure.code == "NotImplemented" else StoreError
-            raise kind(f"cannot write {key} in {self}: {failure}") from None
+                kind = _Mismatch if failure.status == 412 else Conflict
+                raise kind(f"{key} in {self} was changed by another write") from None
+            error = Unsupported if failure.status == 501 or failure.code == "NotImplemented" else StoreError
+            raise error(f"cannot write {key} in {self}: {failure}") from None
         return str(result["e_tag"] or "")
 
     def delete(self, keys: Sequence[str]) -> None:

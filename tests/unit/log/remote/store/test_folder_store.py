@@ -13,6 +13,7 @@ import pytest
 
 from odradek.log.remote.store.interface import NotFound, StoreError
 from odradek.log.remote.store.opening import open_store
+from odradek.platform.files import locks
 from tests.support.memory_store import MemoryStore
 from tests.support.store_conformance import StoreConformance
 
@@ -157,6 +158,22 @@ store.replace('a', b'paused', None)
         with pytest.raises(StoreError, match="has held the lock"):
             store.replace("a", b"other", None)
     assert (paused.returncode, store.get("a").data) == (0, b"paused")
+
+
+def test_a_lock_that_is_held_over_smb_is_waited_for(store, root, monkeypatch):
+    flock = locks.flock
+
+    def as_over_smb(fd, operation):
+        try:
+            flock(fd, operation)
+        except BlockingIOError:
+            raise PermissionError(errno.EACCES, "Permission denied") from None
+
+    monkeypatch.setattr(locks, "flock", as_over_smb)
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(lambda number: store.put("a", b"%d" % number), range(40)))
+    with store._locked("a"), pytest.raises(StoreError, match="has held the lock"):
+        open_store(root.as_uri(), {"request.timeout.ms": "20"}).put("a", b"other")
 
 
 def test_processes_that_count_together_lose_no_update(store, root):

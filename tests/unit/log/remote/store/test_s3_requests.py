@@ -386,3 +386,22 @@ class TestWithoutAClient:
             open_store(url, options)
         assert "HIDDEN" not in str(raised.value)
         assert (built, raised.value.__context__) == ([], None)
+
+
+@pytest.mark.parametrize("written", ["1", '"1"'])
+def test_the_version_is_sent_without_quotes_only_to_a_server_that_needs_it(server, written):
+    """Ceph's gateway compares If-Match with the bare ETag. The other server ignores a condition without quotes."""
+
+    def answer(request):
+        given = request.headers["If-Match"]
+        is_ignored = given is None or (written.startswith('"') and not given.startswith('"'))
+        return (200, b"") if given == written or is_ignored else error(412, "PreconditionFailed")
+
+    server.answer, store = answer, server.open()
+    for _ in range(2):
+        with pytest.raises(Conflict):
+            store.replace("a/b", b"x", '"outdated"')
+        store.replace("a/b", b"x", store.get("a/b").version)
+    server.seen.clear()
+    store.replace("a/b", b"x", '"1"')
+    assert [headers["If-Match"] for _, _, headers in server.seen] == [written]
