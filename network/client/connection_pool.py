@@ -15,7 +15,7 @@ from odradek.network.client.cluster_metadata import BrokerAddress
 from odradek.network.client.connection import Connection, RequestTimedOut
 from odradek.network.client.long_waits import LongWaits
 from odradek.network.protocol.api import API, ApiKey
-from odradek.network.protocol.errors import ErrorCode, ProtocolError
+from odradek.network.protocol.errors import ErrorCode, MissingFieldError, ProtocolError
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed, SocketWrapper
 from odradek.network.version import SOFTWARE_NAME, VERSION
@@ -170,6 +170,10 @@ class ConnectionPool:
             version = choose_version(message.API_KEY, versions, max_version)
             try:
                 response = connection.call(message, version, self._left(end_of_step()))
+            except MissingFieldError as error:
+                if version == max_version or version < versions[message.API_KEY][1]:  # the broker is not the limit
+                    raise
+                raise UnsupportedVersion(f"the broker is too old for this request: {error}") from None
             except ConnectionFailed:
                 if self._on_lost_response is not None:
                     self._on_lost_response(message)

@@ -193,6 +193,10 @@ class ProtocolError(Exception):
     """Bytes that are no valid message, or a message that has no encoding in the version asked for."""
 
 
+class MissingFieldError(ProtocolError):
+    """A message has a value in a field that the version asked for does not have."""
+
+
 class TooManyEntriesError(ProtocolError):
     """A message has more elements of arrays and tagged fields than its reader is willing to decode."""
 

@@ -31,6 +31,7 @@ Decode = Callable[[TopicPartition, PartitionData, int, int | None], tuple[int | 
 the partition, and the result for the caller, if any."""
 
 BY_NAME_VERSION, BY_ID_VERSION = 12, 13
+_LAST_EPOCH_VERSION = 12
 _POLL_MS = 200
 
 
@@ -139,7 +140,9 @@ class Fetcher(Generic[T]):
         """Partitions that are paused until the caller assigns another offset."""
         self.last_epochs: dict[TopicPartition, int] = {}
         """Set by the caller: the leader epoch of the batch before a position. If the log has been truncated below that
-        position, `decode` gets a diverging epoch and no records."""
+        position, `decode` gets a diverging epoch and no records, from Kafka 2.7 on."""
+        self.read_by_name: set[str] = set()
+        """The topics that were fetched without their ids, so that a successor of the same name may have answered."""
         self.needs_leaders = True
         self._stops: dict[TopicPartition, int] = {}
         self._topic_ids: dict[str, bytes] = {}
@@ -288,15 +291,14 @@ class Fetcher(Generic[T]):
             if route is not None and route not in busy:
                 due.setdefault(route, {})[partition] = offset
         for route, offsets in due.items():
-            request = request_for(offsets, self._settings, self._topic_ids, self.last_epochs)
-            newest = BY_NAME_VERSION if any(each.topic_id == ZERO_UUID for each in request.topics) else BY_ID_VERSION
+            newest = BY_ID_VERSION if all(each.topic in self._topic_ids for each in offsets) else BY_NAME_VERSION
             try:
                 lane = self._lanes.get(route) or self._connect(route)
                 lane.sent_ns = self._clock.monotonic_ns()
                 connection, versions, _ = lane.channel
-                connection.send_request(
-                    request, choose_version(request.API_KEY, versions, newest) if versions else newest
-                )
+                version = choose_version(FetchRequest.API_KEY, versions, newest) if versions else newest
+                epochs = self.last_epochs if version >= _LAST_EPOCH_VERSION else None
+                connection.send_request(request_for(offsets, self._settings, self._topic_ids, epochs), version)
             except (OSError, ApiError) as error:
                 self._disconnect(route, error, offsets)
             else:
@@ -331,6 +333,8 @@ class Fetcher(Generic[T]):
         answered: dict[TopicPartition, PartitionData] = {}
         for topic in response.responses:
             name = topic.topic or names.get(topic.topic_id, "")  # none if the topic was recreated meanwhile
+            if topic.topic:
+                self.read_by_name.add(name)
             for data in topic.partitions:
                 partition = TopicPartition(name, data.partition_index)
                 # The position differs if the partition was reassigned, or a new leader has responded first.

@@ -1,5 +1,7 @@
 """A topic that is being filled takes copied batches at their own offsets, and nothing else."""
 
+from functools import partial
+
 import pytest
 from confluent_kafka import KafkaException
 
@@ -43,6 +45,11 @@ def marked(cluster, **options):
 def origin_of(cluster, topic):
     with cluster.client() as client:
         return read_origins(client, [topic]).get(topic)
+
+
+def fetched_ends(broker, topic, offset, version=11, **options):
+    records = wire.fetch(broker, topic, offset, version=version, **options).records
+    return [each.next_offset for each in iter_batches(records or b"")]
 
 
 def test_batches_are_stored_only_at_their_offsets_and_only_once(cluster):
@@ -97,10 +104,7 @@ def test_no_gap_batch_is_alone_in_a_response_unless_it_leads_to_the_end(cluster)
     topic, (broker,) = marked(cluster), cluster.brokers
     fill(cluster, topic, 0, gap_batch(0, 2), copied(2, size=5000), gap_batch(3, FAR), copied(FAR))
     fill(cluster, topic, FAR + 1, gap_batch(FAR + 1, FAR + 3))
-
-    def ends(offset, **options):
-        return [each.next_offset for each in iter_batches(wire.fetch(broker, topic, offset, **options).records or b"")]
-
+    ends = partial(fetched_ends, broker, topic)
     assert ends(0, partition_max_bytes=1000) == [3]
     assert ends(3)[0] == FAR + 1
     assert (ends(FAR + 1, version=11), ends(FAR + 1, version=10)) == ([FAR + 3], [])
@@ -110,10 +114,7 @@ def test_gap_batches_may_follow_each_other_and_kafka_go_gets_no_two_together(clu
     topic, (broker,) = marked(cluster), cluster.brokers
     assert fill(cluster, topic, 0, copied(0), *(gap_batch(at, at + 1) for at in range(1, 2000))).error_code == E.NONE
     fill(cluster, topic, 2000, gap_batch(2000, 2005), copied(2005), gap_batch(2006, 2007), gap_batch(2007, 2009))
-
-    def ends(offset, **options):
-        return [each.next_offset for each in iter_batches(wire.fetch(broker, topic, offset, **options).records or b"")]
-
+    ends = partial(fetched_ends, broker, topic)
     assert [ends(offset, version=10) for offset in (0, 1, 2006)] == [[1], [2006], []]
     assert ends(1, partition_max_bytes=1) == [2006]
     assert ends(2006)[-1] == 2009

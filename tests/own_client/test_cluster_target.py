@@ -4,10 +4,11 @@ import pytest
 
 from odradek.client.admin.origins import Origin, read_origins
 from odradek.client.admin.topics import create_topic
-from odradek.copying.copier.cluster_source import ClusterSource
+from odradek.copying.copier.cluster_source import ClusterSource, tails
 from odradek.copying.copier.cluster_target import ClusterTarget
 from odradek.copying.copier.rounds import Copier
 from odradek.log.records.stored_checks import gap_batch
+from odradek.log.topic_partition import TopicPartition
 from tests.support import wire
 from tests.support.cluster import CLOCK, running_cluster
 from tests.support.filling import copied, fetched_batches, fill, set_origin, start_request, stored_offsets
@@ -90,3 +91,11 @@ def test_a_topic_that_is_in_the_way_is_left_as_it_is(cluster, client, topic, obs
     copier.catch_up()
     assert obstacle in copier.failures[topic]
     assert (read_origins(client, [copy]), stored_offsets(cluster.brokers[0], copy)) == before
+
+
+def test_the_tail_has_the_last_records_before_any_number_of_gap_batches(cluster):
+    set_origin(cluster, topic := cluster.create_topic(configs={"segment.bytes": "200"}))
+    fill(cluster, topic, 0, copied(0, 1), *(gap_batch(at, at + 1000) for at in range(2, 9002, 1000)))
+    with cluster.client() as client:
+        (tail,) = tails(client, [TopicPartition(topic, 0)]).values()
+    assert (tail.end, tail.last.base_offset, tail.last.end) == (9002, 0, 2)

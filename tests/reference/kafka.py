@@ -20,6 +20,8 @@ from tests.support.fetched import fetched_once
 from tests.support.prerequisites import unavailable
 
 VERSION = "3.9.1"
+OLDER_VERSIONS = ("2.4.1", "2.6.3", "2.8.2")
+"""Sources that the tools must read. Only their brokers are fetched."""
 ROOT = Path(__file__).resolve().parents[2]
 FETCH_TIMEOUT_S = 900
 _COPY = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy"
@@ -106,7 +108,7 @@ def _fetch(version: str, folder: Path, goal: tuple[str, ...] = ("dependency:copy
         "-ntp",
         f"-Dkafka.version={version}",
         "-f",
-        str(Path(__file__).with_name("pom.xml")),
+        str(Path(__file__).with_name("older.xml" if version in OLDER_VERSIONS else "pom.xml")),
         *goal,
         f"-DoutputDirectory={folder}",
     ]

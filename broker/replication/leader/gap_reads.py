@@ -7,6 +7,7 @@
 
 So a read goes on behind empty batches that would be alone, and a response to kafka-go's version of Fetch ends before
 a pair. At the end of the log, other clients need the last batch to reach that end, and only kafka-go goes without.
+Later versions of Fetch get the log as it is.
 """
 
 from __future__ import annotations
@@ -22,7 +23,8 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import HEADER_SIZE
 from odradek.log.records.headers import BatchHeader, walk_memory
 
-_KAFKA_GO_VERSION: Final = 10
+_KAFKA_GO_VERSION, _KAFKAJS_VERSION = 10, 11
+"""The latest versions of Fetch that they use."""
 _LEADING_BYTES: Final = 1024 * HEADER_SIZE
 
 
@@ -31,7 +33,8 @@ def offset_behind_gaps(log: PartitionLog, result: LogReadResult, params: FetchPa
 
     It may have been shortened for that.
     """
-    if not result.size or params.replica_id != CONSUMER_REPLICA_ID or log.topic_partition.topic not in log.env.copies:
+    may_fail = params.version <= _KAFKAJS_VERSION and params.replica_id == CONSUMER_REPLICA_ID
+    if not (may_fail and result.size and log.topic_partition.topic in log.env.copies):
         return None
     is_kafka_go = params.version == _KAFKA_GO_VERSION
     is_doubtful = is_kafka_go or result.size >= max_bytes or not result.size % HEADER_SIZE

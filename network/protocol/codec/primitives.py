@@ -9,7 +9,7 @@ from __future__ import annotations
 import struct
 from typing import Any, Final
 
-from odradek.network.protocol.errors import ProtocolError, TooManyEntriesError
+from odradek.network.protocol.errors import MissingFieldError, ProtocolError, TooManyEntriesError
 from odradek.network.protocol.fields import Buffer
 
 MAX_STRING: Final = 32767
@@ -230,7 +230,7 @@ def encode_tags(known: list[tuple[int, bytes]], unknown: dict[int, bytes] | None
 
 
 def no_such_field(message: str, version: int, field: str, value: Any) -> ProtocolError:
-    return ProtocolError(f"{message} v{version} has no {field}, which is set to {value!r}")
+    return MissingFieldError(f"{message} v{version} has no {field}, which is set to {value!r}")
 
 
 def check_uuid(value: bytes) -> bytes:

@@ -74,6 +74,8 @@ def list_(bootstrap_server: str, show_state: bool, in_state: tuple[str, ...], ty
     """List all consumer groups and share groups. Any option adds the type and state to the names."""
     with cluster(bootstrap_server) as client:
         groups = [group for group in _list(client, in_state) if not types or (group.group_type or "classic") in types]
+        for group in groups if show_state or types else ():  # Kafka before 2.6 lists no states
+            group.group_state = group.group_state or view(client, group.group_id).state
     if show_state or in_state or types:
         rows(["GROUP", "TYPE", "STATE"], [[g.group_id, g.group_type, g.group_state] for g in groups])
     else:

@@ -26,7 +26,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata, TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
+from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
 from odradek.network.protocol.uuids import ZERO_UUID, to_text
 
@@ -279,11 +279,9 @@ def _check_min_isr(client: ClusterClient, topic: str, factor: int, changes: dict
 @click.option("--if-exists", is_flag=True, help="Ignore topics that do not exist.")
 def delete(topics: tuple[str, ...], bootstrap_server: str, if_exists: bool) -> None:
     """Delete the topics with all their records."""
-    request = DeleteTopicsRequest(
-        topics=[DeleteTopicState(name=name) for name in topics], topic_names=list(topics), timeout_ms=30_000
-    )
+    request = DeleteTopicsRequest(topic_names=list(topics), timeout_ms=30_000)
     with cluster(bootstrap_server) as client:
-        results = client.call_controller(request).responses
+        results = client.call_controller(request, max_version=5).responses  # 6 lists the topics in another field
     failed = []
     for result in results:
         if result.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and if_exists:

@@ -20,7 +20,7 @@ from odradek.client.cures import CURES, describe, unreachable
 from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
-from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
+from odradek.network.protocol.errors import ApiError, ErrorCode, MissingFieldError, ProtocolError
 from odradek.network.socket_wrappers import SocketWrapper
 from odradek.timer.clock import SystemClock
 
@@ -207,7 +207,7 @@ def failures_reported(servers: str) -> Iterator[None]:
         yield
     except ApiError as error:
         raise CommandError(describe(error.code, error.message)) from None
-    except UnsupportedVersion as error:
+    except (UnsupportedVersion, MissingFieldError) as error:
         raise CommandError(f"{error}; {CURES[ErrorCode.UNSUPPORTED_VERSION]}") from None
     except BrokenPipeError:  # of standard output: a connection raises ConnectionFailed
         raise

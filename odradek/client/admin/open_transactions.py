@@ -8,6 +8,7 @@ from typing import TypeVar
 
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_producers import (
     DescribeProducersRequest,
@@ -47,7 +48,7 @@ def name_holders(client: ClusterClient, stable_offsets: Mapping[TopicPartition, 
     """A sentence for each transaction that begins at one of these offsets, with its id if the client may learn it."""
     producers: dict[TopicPartition, int] = {}
     names: dict[int, str] = {}
-    with contextlib.suppress(ApiError, OSError):
+    with contextlib.suppress(ApiError, OSError, UnsupportedVersion):
         for partition, offset in sorted(stable_offsets.items())[:_NAMED_HOLDERS]:
             for each in describe_producers(client, partition).active_producers:
                 if each.current_txn_start_offset == offset:

@@ -14,15 +14,17 @@ from odradek.client.errors import CommandError
 from odradek.client.fetcher import BY_NAME_VERSION, Fetcher, FetchSettings, request_for
 from odradek.client.offsets import EARLIEST, LATEST, Offsets, find_offsets, maybe_remote
 from odradek.client.routing import Failure, is_retriable
+from odradek.cluster_file.translation import translated
+from odradek.copying.copier.anchors import Anchors, batches_at
 from odradek.copying.copier.rewriting import committed, mark_of
 from odradek.copying.copier.sides import BatchMark, Committed, SourceTopic, Tail, TopicFailure
 from odradek.log.errors import LogError
 from odradek.log.records.batch import Buffer, RecordBatch
-from odradek.log.records.old_formats import iter_entries
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.fetch import PartitionData
+from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.clock import pause
 
 _READ_UNCOMMITTED, _READ_COMMITTED = 0, 1
@@ -45,6 +47,7 @@ class ClusterSource:
         self._described: dict[str, SourceTopic] = {}
         self._epochs: dict[TopicPartition, tuple[int, int]] = {}
         """Where the last read of a partition has ended, and the leader epoch of the batch before that."""
+        self._anchors = Anchors(client, lambda asked: _offsets(client, asked, EARLIEST, _READ_COMMITTED).found)
 
     def describe(self, names: Collection[str]) -> list[SourceTopic | TopicFailure]:
         client = self._client
@@ -57,8 +60,11 @@ class ClusterSource:
         ends = _offsets(client, starts.found, LATEST, _READ_COMMITTED)
         for partition, failure in (starts.failures | ends.failures).items():
             failures.setdefault(partition.topic, f"{partition}: {_reason(failure)}")
+        without_ids = {name for name, each in topics.items() if each.topic_id == ZERO_UUID}
+        failures |= dict(self._anchors.confirm(without_ids - failures.keys()))
         present = [name for name in topics if name not in failures]
         lifetimes = self._tombstone_lifetimes(present)
+        self._anchors.compacted |= {name for name in present if lifetimes[name] is not None}
         for name in present:
             own = [TopicPartition(name, number) for number in sorted(topics[name].partitions)]
             self._described[name] = SourceTopic(
@@ -84,7 +90,8 @@ class ClusterSource:
             lanes=_LANES,
         )
         topic_ids = {name: each.topic_id for name, each in self._described.items()}
-        return _Reading(self._client, settings, topic_ids, {} if is_probe else self._epochs).results(ranges, dropped)
+        epochs = {} if is_probe else self._epochs
+        return _Reading(self._client, settings, topic_ids, epochs, self._anchors).results(ranges, dropped)
 
     def open_transactions(self) -> list[str]:
         """A sentence for each transaction that has kept a partition at its end since `describe`."""
@@ -103,14 +110,14 @@ class ClusterSource:
         found = {name: self._described[name].tombstone_ms for name in names if name in self._described}
         unknown = [name for name in names if name not in found]
         for each in describe_configs(self._client, TOPIC_RESOURCE, unknown, ["cleanup.policy", "delete.retention.ms"]):
-            values = {config.name: config.value for config in each.configs}
+            values = translated({config.name: config.value for config in each.configs}, is_odradek=False)
             is_compacted = "compact" in values.get("cleanup.policy", "compact")
             found[each.resource_name] = int(values.get("delete.retention.ms", 0)) if is_compacted else None
         return found
 
 
 class _Reading:
-    """One pass over some ranges. `epochs` is that of `ClusterSource`, and is kept up to date."""
+    """One pass over some ranges. `epochs` and `anchors` are those of `ClusterSource`, and are kept up to date."""
 
     def __init__(
         self,
@@ -118,8 +125,10 @@ class _Reading:
         settings: FetchSettings,
         topic_ids: Mapping[str, bytes],
         epochs: dict[TopicPartition, tuple[int, int]],
+        anchors: Anchors,
     ) -> None:
         self._client = client
+        self._anchors = anchors
         self._epochs = epochs
         self._failures: list[TopicFailure] = []
         self._fetcher: Fetcher[Committed] = Fetcher(
@@ -154,7 +163,9 @@ class _Reading:
                             TopicFailure(each.topic, f"{each}: the source returns no records at offset {offset}")
                             for each, offset in fetcher.positions.items()
                         ]
-                failures, self._failures = self._failures, []
+                lost = dict(self._anchors.confirm())
+                found = [each for each in found if each.partition.topic not in lost]
+                failures, self._failures = [*self._failures, *map(TopicFailure._make, lost.items())], []
                 yield [*found, *failures]
                 if found or failures or not fetcher.is_caught_up:
                     found_ms = clock.monotonic_ms()
@@ -187,6 +198,8 @@ class _Reading:
             return None, None
         if found.position == first:  # the response had room only for a part of a batch
             return first, None
+        if partition.topic in self._fetcher.read_by_name:
+            self._anchors.note(partition, cast(Buffer, data.records), found.position)
         self._epochs[partition] = found.position, epoch
         self._fetcher.last_epochs[partition] = epoch
         return found.position, found
@@ -225,36 +238,18 @@ def tails(client: ClusterClient, partitions: Iterable[TopicPartition]) -> dict[T
         raise CommandError(f"{partition}: {_reason(failure)}")
     marks: dict[TopicPartition, BatchMark] = {}
     before = {each: end for each, end in ends.found.items() if end > starts.found[each]}
-    for _ in range(2):  # the last batch, or the one before a last empty one
-        found = _batches_before(client, before)
+    while before:  # back to the last batch with records
+        batches, errors = batches_at(client, {each: end - 1 for each, end in before.items()}, _PROBE_BYTES)
+        for error in errors.values():
+            raise error
+        found = {each: mark_of(RecordBatch(it.first_bytes)) for each, it in batches.items() if it.header.magic == 2}
         marks |= {each: mark for each, mark in found.items() if mark.record_count}
         before = {
             each: mark.base_offset
             for each, mark in found.items()
-            if not mark.record_count and mark.base_offset > starts.found[each]
+            if not mark.record_count and starts.found[each] < mark.base_offset < before[each]
         }
     return {each: Tail(starts.found[each], end, marks.get(each)) for each, end in ends.found.items()}
-
-
-def _batches_before(client: ClusterClient, ends: Mapping[TopicPartition, int]) -> dict[TopicPartition, BatchMark]:
-    """The batch that holds the offset before each end, or else the next one."""
-    marks: dict[TopicPartition, BatchMark] = {}
-
-    def decode(
-        partition: TopicPartition, data: PartitionData, first: int, stop: int | None
-    ) -> tuple[int | None, bool | None]:
-        batch = next(iter_entries(cast(Buffer, data.records or b"")), None)
-        if isinstance(batch, RecordBatch):
-            marks[partition] = mark_of(batch)
-        return (first, None) if batch is None else (None, True)
-
-    settings = FetchSettings(wait_ms=_WAIT_MS, partition_bytes=_PROBE_BYTES)
-    fetcher = Fetcher(client, client.clock, settings, decode)
-    for _ in fetcher.read_all({each: end - 1 for each, end in ends.items()}, ends):
-        if fetcher.is_caught_up and not maybe_remote(client, client.clock, fetcher.positions):
-            break
-    fetcher.close()
-    return marks
 
 
 def _offsets(

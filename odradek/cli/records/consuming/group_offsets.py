@@ -8,6 +8,7 @@ from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.client.group_offsets import Committed, Membership, commit_offsets, fetch_offsets
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.clock import Clock
@@ -21,7 +22,10 @@ def stable_offsets(
     found: dict[tuple[str, int], Committed] = {}
 
     def is_stable() -> bool:
-        found.update(fetch_offsets(client, group, partitions, stable=True))
+        try:
+            found.update(fetch_offsets(client, group, partitions, stable=True))
+        except UnsupportedVersion:  # Kafka before 2.5 does not tell of transactions, so Java's consumer reads on too
+            found.update(fetch_offsets(client, group, partitions))
         return all(each.error is not ErrorCode.UNSTABLE_OFFSET_COMMIT for each in found.values())
 
     wait_until(is_stable, clock, client.failover_timeout_ms, interval_ms=200)
