@@ -1,7 +1,7 @@
 """A closed topic lets its open transactions end, and then keeps its ends until it is opened or filled."""
 
-import contextlib
-import threading
+import os
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from confluent_kafka import KafkaException
@@ -14,7 +14,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.origin_tags import ORIGINAL, Ancestor
 from tests.support import kafka4, wire
-from tests.support.cluster import running_cluster
+from tests.support.cluster import ROOT, running_cluster
 from tests.support.filling import ORIGIN_ID, copied, fetched_batches, fill, set_origin
 from tests.support.offset_requests import commit_offset, fetch_offset
 from tests.support.polling import eventually
@@ -170,29 +170,43 @@ def test_a_copy_continues_a_compacted_log_with_transactions(cluster):
     assert any(list(iter_records(each)) for each in fetched_batches(broker, topic) if each.is_control)
 
 
-def test_no_batch_is_appended_once_the_closing_has_returned(cluster):
-    topic, (broker,), is_done = cluster.create_topic(), cluster.brokers, threading.Event()
+HELD_APPENDS = """
+import pathlib, time
+from odradek.broker.replication import partition
+gate, write_run = pathlib.Path(__file__).with_name("gate"), partition.write_run
 
-    def produce():
-        with cluster.client() as client:
-            request = wire.produce_request(topic, wire.batch([bytes(50_000)]), acks=1)
-            while not is_done.is_set():
-                client.call_leader(topic, 0, request, max_version=11)
+def held(*arguments):
+    if gate.exists():
+        gate.write_text("reached")
+    while gate.exists():
+        time.sleep(0.01)
+    write_run(*arguments)
 
-    with contextlib.ExitStack() as stack, cluster.client() as client:
-        for thread in [threading.Thread(target=produce) for _ in range(3)]:
-            thread.start()
-            stack.callback(thread.join)
-        stack.callback(is_done.set)
-        end = 0
-        for _ in range(5):
-            eventually(lambda end=end: wire.list_offset(broker, topic, -1).offset > end)
-            write_origins(client, {topic: CLOSED})
-            eventually(lambda: settled(cluster, topic))
-            end = settled(cluster, topic)
-            wire.pause(0.1)
-            assert settled(cluster, topic) == end
-            write_origins(client, {topic: None})
+partition.write_run = held
+"""
+
+
+def test_the_closing_returns_only_after_an_append_that_has_begun(make_cluster, tmp_path):
+    """The batch is large, so that its append does not hold up the broker's network thread."""
+    cluster, gate = make_cluster(["odradek"]), tmp_path / "gate"
+    topic, (broker,) = cluster.create_topic(configs={"max.message.bytes": "9000000"}), cluster.brokers
+    (tmp_path / "sitecustomize.py").write_text(HELD_APPENDS)
+    broker.stop()
+    broker.environment["PYTHONPATH"] = f"{tmp_path}{os.pathsep}{ROOT}"
+    cluster.start()
+    cluster.wait_topic(topic, 1)
+    gate.touch()
+    with ThreadPoolExecutor() as pool:
+        try:
+            written = pool.submit(wire.produce, broker, topic, wire.batch([bytes(8_000_000)]))
+            eventually(gate.read_text, "the append")
+            closed = pool.submit(set_origin, cluster, topic, CLOSED)
+            eventually(lambda: f"topic {topic} is closed" in broker.log_tail())
+            wire.pause(1)
+            assert not closed.done()
+        finally:
+            gate.unlink()
+    assert (written.result().error_code, closed.result(), settled(cluster, topic)) == (E.NONE, None, 1)
 
 
 def test_it_stays_closed_on_new_leaders_new_partitions_and_restarted_brokers(make_cluster):

@@ -12,8 +12,12 @@ from urllib.request import urlopen
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from odradek.client.admin.origins import write_origins
 from odradek.dev.ports import free_ports
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.origin_tags import ORIGINAL
+from tests.support import wire
 from tests.support.certificates import Authority, of_listener, server_settings
 from tests.support.cluster import CLOCK, HOST, SYNCS
 from tests.support.commands import run
@@ -113,6 +117,19 @@ class Load:
         finally:
             consumer.close()
         assert len(read) == len(set(read))
+
+
+def test_every_process_refuses_the_producers_of_a_closed_topic(make_machines):
+    (machine,) = make_machines(1)
+    machine.start(2)
+    healthy(machine.address, 2)
+    odradek(machine.address, "topics create orders --replica-assignment 0,1001")
+    with ClusterClient(machine.address, "test", CLOCK) as client:
+        assert write_origins(client, {"orders": ORIGINAL._replace(successor=b"s" * 16)}) == {}
+        for number in range(2):
+            request = wire.produce_request("orders", wire.batch([b"0"]), partition=number)
+            (answer,) = client.call_leader("orders", number, request).responses[0].partition_responses
+            assert answer.error_code == ErrorCode.POLICY_VIOLATION
 
 
 def test_a_broker_grows_and_shrinks(make_machines):
