@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
@@ -22,6 +24,8 @@ _HINTS = {
     "*": "put * in quotes",
 }
 """Advice for a syntax error, by what its line or the previous one contains."""
+_JSON_TOKEN = re.compile(r'"(?:[^"\\]++|\\.)*+"|[\w.+-]++|[][{}\n]')
+_SURROGATE = re.compile("[\ud800-\udfff]")
 _LOADER = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
 """PyYAML has the faster one only where it was built with libyaml."""
 
@@ -63,7 +67,7 @@ class Written:
 def documents(text: str, file: str) -> list[Written]:
     """The documents of a file. Raises CommandError, which quotes no value, since that may be a misplaced password."""
     try:
-        builder = _Builder(file, yaml.parse(text, _LOADER))
+        builder = _Builder(file, _json_events(text) if _is_json(text) else yaml.parse(text, _LOADER))
         starts = (event for event in builder.events if isinstance(event, yaml.DocumentStartEvent))
         return [builder.value(next(builder.events), 0) for _ in starts]
     except yaml.MarkedYAMLError as error:
@@ -75,6 +79,31 @@ def documents(text: str, file: str) -> list[Written]:
     except yaml.reader.ReaderError as error:
         line = text.encode().count(b"\n", 0, error.position)
         raise CommandError(f"{file}:{line + 1}: invalid YAML or JSON: {error.reason}", 2) from None
+
+
+def _is_json(text: str) -> bool:
+    try:
+        return isinstance(json.loads(text, parse_int=str), dict)
+    except (ValueError, RecursionError):
+        return False
+
+
+def _json_events(text: str) -> Iterator[yaml.Event]:
+    """The events of valid JSON. PyYAML refuses or misreads some of its escapes, characters and long keys."""
+    line = 0
+    yield yaml.DocumentStartEvent()
+    for token in (each[0] for each in _JSON_TOKEN.finditer(text)):
+        mark = yaml.Mark("", 0, line, 0, None, 0)
+        if token == "\n":
+            line += 1
+        elif token in ("{", "["):
+            yield (yaml.MappingStartEvent if token == "{" else yaml.SequenceStartEvent)(None, None, True, mark)
+        elif token in ("}", "]"):
+            yield yaml.CollectionEndEvent()
+        else:
+            is_quoted = token.startswith('"')
+            value = json.loads(token) if is_quoted else token
+            yield yaml.ScalarEvent(None, None, (not is_quoted, is_quoted), value, mark)
 
 
 @dataclass
@@ -99,6 +128,8 @@ class _Builder:
         if depth > MAX_DEPTH:
             raise found.error(f"the file is nested too deeply (more than {MAX_DEPTH} levels)")
         if isinstance(event, yaml.ScalarEvent):
+            if _SURROGATE.search(event.value):
+                raise found.error("a text has half of a surrogate pair, which is no character")
             found.value = None if event.value in _NULLS and event.implicit[0] else event.value
             self._count(found, 1 + len(event.value) // _CHARACTERS_PER_VALUE)
         else:
