@@ -75,6 +75,9 @@ _DEFAULTS: Final = {
     "ssl.endpoint.identification.algorithm": "https",
 }
 
+_MISMATCHES = ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED")
+"""OpenSSL's reasons for a key that is not the first certificate's: of the same type, or of another."""
+
 
 @dataclass(frozen=True)
 class TlsSettings:
@@ -131,10 +134,30 @@ class TlsSettings:
 def load_keys(context: ssl.SSLContext, keys: KeyStore, password: str = "") -> None:
     """Load a private key and its chain into the context.
 
-    Raises `ssl.SSLError`. OpenSSL never prompts for a password.
+    Raises `ssl.SSLError`, whose `reason` explains a key that does not fit. OpenSSL never prompts for a password.
     """
+    try:
+        _load(context, keys, password)
+    except ssl.SSLError as error:
+        if error.reason in _MISMATCHES:
+            error.reason = f"{_mismatch(keys, password)} ({error.reason})"
+        raise
+
+
+def _load(context: ssl.SSLContext, keys: KeyStore, password: str) -> None:
     with _as_file(keys.pem) as path:
         context.load_cert_chain(path, password=password)
+
+
+def _mismatch(keys: KeyStore, password: str) -> str:
+    for number, certificate in enumerate(keys.chain[1:], 2):
+        with contextlib.suppress(ssl.SSLError):
+            _load(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), KeyStore(keys.key, (certificate,)), password)
+            return (
+                f"the chain begins with {distinguished_name(subject(keys.chain[0]))}, but the key belongs to its "
+                f"certificate number {number}; put that one first, and each issuer after what it has signed"
+            )
+    return "the key belongs to none of the certificates; one of the two may be from before a renewal"
 
 
 def read_settings(value: Callable[[str], Any]) -> TlsSettings:

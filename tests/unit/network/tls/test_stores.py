@@ -18,6 +18,7 @@ from odradek.network.tls.settings import check_replaceable, is_current, openssl_
 from odradek.network.tls.stores import (
     MAX_BYTES,
     TlsConfigError,
+    certificates_pem,
     pem_certificates,
     pem_key_store,
     read_key_store,
@@ -105,6 +106,18 @@ def test_a_damaged_jks_store(files: dict[str, Path], tmp_path: Path) -> None:
         path.write_bytes(data[:cut])
         with pytest.raises(TlsConfigError):
             read_key_store(str(path), "JKS", None, PASSWORD)
+
+
+def test_a_key_that_does_not_fit_the_first_certificate_is_explained(identity: Identity, authority: Authority) -> None:
+    def refusal(chain: str) -> str:
+        values = {"ssl.keystore.key": identity.key_pem("p"), "ssl.keystore.certificate.chain": chain}
+        with pytest.raises(TlsConfigError) as caught:
+            read_settings({**values, "ssl.keystore.type": "PEM", "ssl.key.password": "p"}.get).client_context()
+        return str(caught.value)
+
+    reverse = certificates_pem(reversed(pem_certificates(identity.chain_pem))).decode()
+    assert "begins with CN=Test CA, but the key belongs to its certificate number 2" in refusal(reverse)
+    assert "belongs to none of the certificates" in refusal(authority.issue().chain_pem)
 
 
 def test_an_encrypted_key_in_pem(identity: Identity) -> None:
