@@ -4,12 +4,15 @@ import signal
 import time
 
 import pytest
+from confluent_kafka import Producer
 
 from odradek.cli.records.consuming.member import GroupMember
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import encode_record, record_bytes
 from odradek.network.client.connection import Connection
+from odradek.network.client.connection_pool import ConnectionPool
+from odradek.network.protocol.messages.offset_commit import OffsetCommitRequest
 from odradek.network.protocol.messages.produce import ProduceResponse
 from tests.contract.test_consume_command import committed, write
 from tests.contract.test_consume_selection import with_hours
@@ -21,8 +24,8 @@ from tests.support.terminals import running_command, terminal
 from tests.unit.cli.records.test_lines import sealed
 
 
-def copy(cluster, *arguments):
-    return commands.run("copy", "-b", cluster.bootstrap, *arguments)
+def copy(cluster, *arguments, **more):
+    return commands.run("copy", "-b", cluster.bootstrap, *arguments, **more)
 
 
 def filled(cluster, records, **options):
@@ -100,7 +103,7 @@ def test_a_copy_into_its_own_source_ends_and_repeats_nothing_despite_a_rebalance
     records = [b"%d" % number + bytes(100_000) for number in range(9)]
     topic = filled(cluster, records)
     assert wire.produce(cluster.brokers[0], topic, wire.batch(records)).error_code == 0
-    assert copy(cluster, topic, topic, "-g", wire.fresh_name("group")).code == 0
+    assert copy(cluster, topic, topic, "-g", wire.fresh_name("group"), "--force").code == 0
     assert (values(cluster, topic) == records * 4, len(members)) == (True, 2)
 
 
@@ -167,6 +170,72 @@ def test_a_dry_run_warns_of_what_the_target_does_to_timestamps(cluster, configs,
     assert (done.code, done.err.count(warning)) == (0, 1), done
 
 
+def test_the_default_retention_is_warned_of_where_it_counts_from_the_timestamps(cluster):
+    done = copy(cluster, with_hours(cluster, [8 * 24]), cluster.create_topic())
+    assert (done.code, "past the retention" in done.err) == (0, cluster.brokers[0].kind == "kafka"), done
+
+
+def test_a_copy_into_its_own_source_asks_first(cluster):
+    topic = filled(cluster, numbers(3))
+    assert copy(cluster, topic, topic, "--dry-run").code == 0
+    for refused in (copy(cluster, topic, topic), copy(cluster, topic, topic, stdin=b"n\n")):
+        assert (refused.code, "nothing was copied; use --force" in refused.err) == (130, True), refused
+    assert values(cluster, topic) == numbers(3)
+    assert copy(cluster, topic, topic, stdin=b"y\n").code == 0
+    assert values(cluster, topic) == numbers(3) * 2
+
+
+def test_a_group_without_a_position_says_where_it_starts(cluster):
+    source, target, group = filled(cluster, numbers(3)), cluster.create_topic(), wire.fresh_name("group")
+    for options in (["--dry-run"], []):
+        assert (
+            f"no position, so it starts at offset 0 of {source}-0"
+            in copy(cluster, source, target, "-g", group, *options).err
+        )
+    assert copy(cluster, source, target, "-g", group).err == ""
+
+
+def test_a_run_that_copies_nothing_renews_the_position(cluster, monkeypatch):
+    source, target, group = filled(cluster, numbers(3)), cluster.create_topic(), wire.fresh_name("group")
+    assert copy(cluster, source, target, "-g", group).code == 0
+    renewed, call = set(), ConnectionPool.call
+
+    def noting(pool, address, message, *arguments, **more):
+        if isinstance(message, OffsetCommitRequest):
+            renewed.update(each.committed_offset for topic in message.topics for each in topic.partitions)
+        return call(pool, address, message, *arguments, **more)
+
+    monkeypatch.setattr(ConnectionPool, "call", noting)
+    assert copy(cluster, source, target, "-g", group).out.startswith("Copied 0 records")
+    assert renewed == {3}
+
+
+def keyed(cluster, partitions, partitioner):
+    topic = cluster.create_topic(partitions=partitions)
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, "partitioner": partitioner})
+    for number in range(60):
+        producer.produce(topic, "v", f"k{number}")
+    assert producer.flush(30) == 0
+    return topic
+
+
+@pytest.mark.parametrize(
+    ("partitions", "writer", "options", "advice"),
+    [
+        (1, "consistent_random", [], "; add --partitioner librdkafka"),
+        (1, "consistent_random", ["--partitioner=librdkafka"], None),
+        (1, "murmur2_random", [], None),
+        (1, "murmur2_random", ["--partitioner=librdkafka"], "; add --partitioner java"),
+        (1, "fnv1a_random", [], "in two partitions\n"),
+        (6, "consistent_random", [], "; add --ignore-partition --partitioner librdkafka"),
+        (6, "murmur2_random", [], None),
+    ],
+)
+def test_a_target_whose_keys_follow_another_hash_is_warned_of(cluster, partitions, writer, options, advice):
+    done = copy(cluster, keyed(cluster, partitions, "murmur2_random"), keyed(cluster, 6, writer), "--dry-run", *options)
+    assert (done.code, done.err == "" if advice is None else advice in done.err) == (0, True), done
+
+
 def test_a_mistyped_target_is_not_created(cluster):
     source, target = filled(cluster, numbers(1)), wire.fresh_name()
     done = copy(cluster, source, target)
@@ -187,7 +256,8 @@ def test_another_cluster(cluster, zookeeper, tmp_path, monkeypatch):
         assert (values(other, source), values(cluster, source)) == (numbers(3) * 3, numbers(3))
     done = copy(cluster, source, source, "--to", other.bootstrap, "--request-timeout-ms", "300")
     assert (done.code, other.bootstrap in done.err, cluster.bootstrap in done.err) == (1, True, False), done
-    assert copy(cluster, source, source, "--to", cluster.bootstrap).err == ""
+    assert copy(cluster, source, source, "--to", cluster.bootstrap).code == 130
+    assert copy(cluster, source, source, "--to", cluster.bootstrap, "--force").err == ""
 
 
 def test_a_terminal_shows_the_progress(cluster):

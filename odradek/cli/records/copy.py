@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import signal
 import sys
 from collections.abc import Callable, Iterator, Mapping
@@ -13,10 +14,12 @@ import click
 from odradek.cli.connection.client import bootstrap_option, cluster, failures_reported
 from odradek.cli.connection.other_cluster import OtherCluster, other_cluster, other_cluster_options
 from odradek.cli.records.consuming.onlooker import Onlooker
+from odradek.cli.records.consuming.ranges import Offsets
 from odradek.cli.records.consuming.session import MEMBERS, Member, Session
 from odradek.cli.records.consuming.subscription import Subscription
 from odradek.cli.records.filter_options import chosen_filter, filter_options, judge
 from odradek.cli.records.forwarding import Forwarding
+from odradek.cli.records.key_placement import KeySample, doubt_of_hashing, doubt_of_keeping
 from odradek.cli.records.range_options import check_range, chosen_range, range_options
 from odradek.cli.records.schema_options import decoders, decoding_options
 from odradek.cli.records.sender import CODECS, Sender, partitioner_option
@@ -27,7 +30,7 @@ from odradek.client.errors import CommandError
 from odradek.log.records.compression.codecs import codec_named
 from odradek.log.records.record import Record
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.reporting.plurals import counted
+from odradek.reporting.plurals import counted, first_few
 from odradek.timer.clock import Clock, SystemClock
 
 _QUIET_MS = 2_000
@@ -54,6 +57,7 @@ _QUIET_MS = 2_000
 @partitioner_option
 @click.option("--compression", type=click.Choice(CODECS), help="Codec for the batches. Default: that of the source's.")
 @click.option("--dry-run", is_flag=True, help="Count the records; send and commit nothing.")
+@click.option("--force", is_flag=True, help="Do not ask before copying a topic into itself.")
 def command(source: str, target: str, bootstrap_server: str, **options: Any) -> None:
     """Copy the records that SOURCE has now to the topic TARGET, with their keys, values, headers and timestamps.
 
@@ -68,11 +72,17 @@ def command(source: str, target: str, bootstrap_server: str, **options: Any) -> 
     other = other_cluster("--to", options["other_servers"], options["other_profile"], options["other_config"])
     subscription = Subscription([source], options["partition"])
     with cluster(bootstrap_server) as client, _connected(client, bootstrap_server, other, target) as destination:
+        if destination.is_in_own_cluster and source == target and not (options["force"] or options["dry_run"]):
+            _confirm_doubling(source)
         forwarding = _forwarding(destination, options)
         forwarding.walker.select(wanted.first_time, wanted.last_time, accepts)
-        session = Session(client, clock, subscription, wanted, forwarding, warn, _member(client, options))
-        run = _Run(session, subscription, forwarding, destination, may_keep_partitions=not options["ignore_partition"])
+        member, tell = _member(client, options), functools.partial(_warn_of_start, options["group"])
+        session = Session(client, clock, subscription, wanted, forwarding, warn, member, on_no_position=tell)
         session.start()
+        count = subscription.partition_counts[source]
+        keeps_partitions = count == destination.partitions and not options["ignore_partition"]
+        _check_keys(client, source, destination, None if keeps_partitions else options["partitioner"])
+        run = _Run(session, source, forwarding, destination, keeps_partitions=keeps_partitions)
         try:
             with failures_reported(bootstrap_server):
                 run.run(clock)
@@ -80,7 +90,7 @@ def command(source: str, target: str, bootstrap_server: str, **options: Any) -> 
             raise _stopped(error, source, target, forwarding) from None
     say(
         f"{'Would copy' if options['dry_run'] else 'Copied'} {counted(forwarding.count, 'record')} from {source} to "
-        f"{target}, {'keeping their partitions' if run.keeps_partitions else 'placed by their keys'}.",
+        f"{target}, {'keeping their partitions' if keeps_partitions else 'placed by their keys'}.",
         source=source, target=target, records=forwarding.count, dry_run=options["dry_run"],
     )  # fmt: skip
 
@@ -101,6 +111,7 @@ class _Destination(NamedTuple):
     topic: str
     partitions: int
     timestamps: TimestampCheck
+    is_in_own_cluster: bool
 
 
 @contextlib.contextmanager
@@ -112,11 +123,42 @@ def _connected(own: ClusterClient, servers: str, other: OtherCluster | None, top
         timestamps = TimestampCheck(client, topic)
         with failures_reported(servers):
             partitions = len(client.topic(topic).partitions)
-            if other is not None and (own_id is None or client.metadata([]).cluster_id != own_id):
+            is_own = other is None or (own_id is not None and client.metadata([]).cluster_id == own_id)
+            if not is_own:
                 warn("schema ids are not translated, so the target's registry needs the same ids for these records")
         if timestamps.are_replaced:
             warn(f"topic {topic} replaces the records' timestamps (message.timestamp.type=LogAppendTime)")
-        yield _Destination(client, servers, topic, partitions, timestamps)
+        yield _Destination(client, servers, topic, partitions, timestamps, is_own)
+
+
+def _confirm_doubling(topic: str) -> None:
+    try:
+        click.confirm(
+            f"{topic} is both the source and the target. Append its records to it again?", abort=True, err=True
+        )
+    except click.Abort:
+        raise CommandError("nothing was copied; use --force to skip the confirmation", exit_code=130) from None
+
+
+def _warn_of_start(group: str, starts: Offsets) -> None:
+    places = first_few([f"offset {offset} of {partition}" for partition, offset in sorted(starts.items())])
+    warn(
+        f"group {group} has no position, so it starts at {places}; if it has run before, its offsets have expired, and "
+        "it repeats those records"
+    )
+
+
+def _check_keys(own: ClusterClient, source: str, destination: _Destination, partitioner: str | None) -> None:
+    """Warn if the copies would be apart from their keys' other records. With None, they keep their partitions."""
+    if destination.partitions == 1:
+        return
+    target = KeySample.of(destination.client, destination.topic, destination.partitions)
+    if partitioner is None:
+        doubt = doubt_of_keeping(target, lambda: KeySample.of(own, source, destination.partitions))
+    else:
+        doubt = doubt_of_hashing(target, partitioner)
+    if doubt:
+        warn(doubt)
 
 
 def _forwarding(destination: _Destination, options: Mapping[str, Any]) -> Forwarding:
@@ -142,26 +184,23 @@ class _Run:
     def __init__(
         self,
         session: Session,
-        subscription: Subscription,
+        source: str,
         forwarding: Forwarding,
         destination: _Destination,
         *,
-        may_keep_partitions: bool,
+        keeps_partitions: bool,
     ) -> None:
         self._session = session
-        self._subscription = subscription
+        self._source = source
         self._forwarding = forwarding
         self._destination = destination
-        self._may_keep_partitions = may_keep_partitions
+        self._keeps_partitions = keeps_partitions
         self._interrupts = Interrupts()
         self._has_doubted = False
-        self.keeps_partitions = False
 
     def run(self, clock: Clock) -> None:
         """The first signal ends the reading, and a second one gives up on the target. Raises CommandError."""
-        (source,), forwarding = self._subscription.names, self._forwarding
-        count = self._subscription.partition_counts[source]
-        self.keeps_partitions = self._may_keep_partitions and count == self._destination.partitions
+        source, forwarding = self._source, self._forwarding
         with (
             self._interrupts.caught(),
             contextlib.suppress(KeyboardInterrupt),
@@ -181,7 +220,7 @@ class _Run:
     def _forward(self, show: Callable[[int], None]) -> None:
         forwarding = self._forwarding
         for fetched in self._session.fetch(self._attend):
-            forwarding.forward(fetched, keeps_partition=self.keeps_partitions)
+            forwarding.forward(fetched, keeps_partition=self._keeps_partitions)
             self._check_timestamps()
             show(100 * forwarding.offsets_passed // max(1, forwarding.offsets_passed + self._session.offsets_left()))
             if self._interrupts.number is not None or not forwarding.wants_more():

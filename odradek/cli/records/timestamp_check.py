@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from functools import cached_property
 
 from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, describe_configs
+from odradek.client.admin.origins import is_odradek
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 
@@ -52,6 +53,9 @@ class TimestampCheck:
     def _configs(self) -> dict[str, str]:
         with contextlib.suppress(OSError, ApiError):
             (result,) = describe_configs(self._client, TOPIC_RESOURCE, [self._topic], _KEYS, _TIMEOUT_MS)
-            chosen = (it for it in result.configs if (it.name, it.config_source) != ("retention.ms", DEFAULT_CONFIG))
-            return {each.name: each.value for each in chosen if each.value is not None}
+            found = {each.name: each.value for each in result.configs if each.value is not None}
+            is_default = any((it.name, it.config_source) == ("retention.ms", DEFAULT_CONFIG) for it in result.configs)
+            if is_default and is_odradek(self._client):  # unlike Kafka's, its default also counts from the last write
+                found.pop("retention.ms", None)
+            return found
         return {}

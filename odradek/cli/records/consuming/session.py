@@ -57,7 +57,10 @@ class Session:
         warn: Callable[[str], None],
         member: Member | None = None,
         idle_timeout_ms: int | None = None,
+        on_no_position: Callable[[Offsets], None] = lambda _: None,
     ) -> None:
+        """`on_no_position` gets the starts of the partitions that have records to read and no offset in the group."""
+        self._on_no_position = on_no_position
         self._client = client
         self._clock = clock
         self._subscription = subscription
@@ -218,6 +221,10 @@ class Session:
         self._refresh()  # the group's leader may have seen more partitions
         self._committed = member.committed(partitions)
         self._assign(partitions)
+        starts = {each: self._delivered[each] for each in partitions if each not in self._committed}
+        if unread := {each: at for each, at in starts.items() if at < self._stops.get(each, 0)}:
+            self._on_no_position(unread)
+        self._committed = {}  # so the next commit renews all offsets, since one that stays unchanged would expire
         self._active_ms = self._clock.monotonic_ms()
 
     def _assign(self, partitions: Collection[TopicPartition]) -> None:
