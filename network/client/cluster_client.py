@@ -317,15 +317,23 @@ class ClusterClient:
         )
 
     def call_controller(
-        self, message: Request, timeout_ms: int | None = None, *, max_version: int | None = None
+        self,
+        message: Request,
+        timeout_ms: int | None = None,
+        *,
+        max_version: int | None = None,
+        repeats_throttled: bool = True,
     ) -> Any:
-        """Call the controller, also when it moves meanwhile."""
+        """Call the controller, also when it moves meanwhile.
+
+        A caller that resends only the parts which a quota has refused turns `repeats_throttled` off.
+        """
         return self._retry(
             message,
             timeout_ms,
             max_version,
             self._controller,
-            _WRONG_CONTROLLER,
+            _WRONG_CONTROLLER | _REPEAT if repeats_throttled else _WRONG_CONTROLLER,
             lambda ms: self.metadata([], ms),
             forget=self._forget_controller,
         )
@@ -447,7 +455,7 @@ class ClusterClient:
                 had_time = self._clock.monotonic_ms() < deadline
                 response = self._pool.call(address, message, deadline, max_version, step_ms=attempt_ms)
                 self._reached.set()
-                passing = (wrong | _REPEAT).intersection(map(ErrorCode.of, set(codes(response))))
+                passing = wrong.intersection(map(ErrorCode.of, set(codes(response))))
                 if not passing:
                     return response
                 refusal: object = f"{address} responds with {min(passing).name}"

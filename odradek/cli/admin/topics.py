@@ -16,7 +16,7 @@ from odradek.cli.replicas.reassignment_files import by_topic
 from odradek.cli.terminal.output import say, warn
 from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, alter_configs, describe_configs
 from odradek.client.admin.tier_sizes import TierSizes, tier_sizes
-from odradek.client.admin.topics import BROKER_DEFAULT, add_partitions, create_topic
+from odradek.client.admin.topics import BROKER_DEFAULT, add_partitions, create_topic, delete_topics
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.placement.replicas import Ongoing, ongoing
@@ -26,7 +26,6 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata, TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
 from odradek.network.protocol.uuids import ZERO_UUID, to_text
 
@@ -279,17 +278,17 @@ def _check_min_isr(client: ClusterClient, topic: str, factor: int, changes: dict
 @click.option("--if-exists", is_flag=True, help="Ignore topics that do not exist.")
 def delete(topics: tuple[str, ...], bootstrap_server: str, if_exists: bool) -> None:
     """Delete the topics with all their records."""
-    request = DeleteTopicsRequest(topic_names=list(topics), timeout_ms=30_000)
+    names = list(dict.fromkeys(topics))
     with cluster(bootstrap_server) as client:
-        results = client.call_controller(request, max_version=5).responses  # 6 lists the topics in another field
+        results = delete_topics(client, names)
     failed = []
-    for result in results:
-        if result.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and if_exists:
+    for name, (code, message) in zip(names, results, strict=True):
+        if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and if_exists:
             continue
-        if result.error_code:
-            failed.append(f"{result.name}: {describe(result.error_code, result.error_message)}")
+        if code:
+            failed.append(f"{name}: {describe(code, message)}")
         else:
-            say(f"Deleted topic {result.name}.", topic=result.name, deleted=True)
+            say(f"Deleted topic {name}.", topic=name, deleted=True)
     if failed:
         raise CommandError("; ".join(failed))
 

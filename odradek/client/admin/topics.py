@@ -1,16 +1,18 @@
-"""Creates and grows topics, and detects those that were deleted or recreated."""
+"""Creates, grows and deletes topics, and detects those that were deleted or recreated."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.reporting.plurals import counted
 from odradek.timer.clock import Clock, pause
 
 if TYPE_CHECKING:
@@ -25,6 +27,8 @@ TOPIC_PATIENCE_MS = 5_000
 NOT_YET = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.LEADER_NOT_AVAILABLE})
 """The errors of a topic that was created a moment ago."""
 _BACKOFF_MS = 100
+_QUOTA_PATIENCE_MS = 600_000
+"""The longest wait for `controller_mutation_rate` to admit one more topic."""
 
 
 def create_topic(
@@ -76,12 +80,17 @@ def new_topic(
 def create_topics(
     client: ClusterClient, topics: list[CreatableTopic], timeout_ms: int = 30_000, *, validate_only: bool = False
 ) -> list[tuple[int, str | None]]:
-    """Create topics in one request, and return the error code and message of each, in order."""
+    """Create topics, and return the error code and message of each, in order."""
     from odradek.network.protocol.messages.create_topics import CreateTopicsRequest
 
-    request = CreateTopicsRequest(topics=topics, timeout_ms=timeout_ms, validate_only=validate_only)
-    results = {each.name: (each.error_code, each.error_message) for each in client.call_controller(request).topics}
-    return [results[each.name] for each in topics]
+    by_name = {each.name: each for each in topics}
+
+    def request(names: list[str]) -> Request:
+        return CreateTopicsRequest(
+            topics=[by_name[it] for it in names], timeout_ms=timeout_ms, validate_only=validate_only
+        )
+
+    return _within_quota(client, [each.name for each in topics], request, lambda response: response.topics)
 
 
 def add_partitions(client: ClusterClient, name: str, count: int, timeout_ms: int = 30_000) -> None:
@@ -97,10 +106,47 @@ def grow_topics(
     """Grow topics to these numbers of partitions, and return the error code and message of each, in order."""
     from odradek.network.protocol.messages import create_partitions as messages
 
-    grown = [messages.CreatePartitionsTopic(name=name, count=count, assignments=None) for name, count in counts.items()]
-    request = messages.CreatePartitionsRequest(topics=grown, timeout_ms=timeout_ms, validate_only=validate_only)
-    results = {each.name: (each.error_code, each.error_message) for each in client.call_controller(request).results}
-    return [results[name] for name in counts]
+    def request(names: list[str]) -> Request:
+        grown = [messages.CreatePartitionsTopic(name=name, count=counts[name], assignments=None) for name in names]
+        return messages.CreatePartitionsRequest(topics=grown, timeout_ms=timeout_ms, validate_only=validate_only)
+
+    return _within_quota(client, list(counts), request, lambda response: response.results)
+
+
+def delete_topics(client: ClusterClient, names: list[str], timeout_ms: int = 30_000) -> list[tuple[int, str | None]]:
+    """Delete topics, and return the error code and message of each, in order."""
+    from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
+
+    def request(some: list[str]) -> Request:
+        return DeleteTopicsRequest(topic_names=some, timeout_ms=timeout_ms)
+
+    # Version 6 lists the topics in another field.
+    return _within_quota(client, names, request, lambda response: response.responses, max_version=5)
+
+
+def _within_quota(
+    client: ClusterClient,
+    names: list[str],
+    request: Callable[[list[str]], Request],
+    results_of: Callable[[Any], Iterable[Any]],
+    max_version: int | None = None,
+) -> list[tuple[int, str | None]]:
+    """Send a request for these topics, and later again for only those that the quota of mutations has refused."""
+    results: dict[str, tuple[int, str | None]] = {}
+    pending, clock = list(dict.fromkeys(names)), client.clock
+    started_ms = admitted_ms = clock.monotonic_ms()
+    while pending:
+        response = client.call_controller(request(pending), max_version=max_version, repeats_throttled=False)
+        results.update((each.name, (each.error_code, each.error_message)) for each in results_of(response))
+        refused = [name for name in pending if results[name][0] == ErrorCode.THROTTLING_QUOTA_EXCEEDED]
+        now, wait_ms = clock.monotonic_ms(), max(response.throttle_time_ms, _BACKOFF_MS)
+        admitted_ms = now if refused != pending else admitted_ms
+        pending = refused if now + wait_ms - admitted_ms <= _QUOTA_PATIENCE_MS else []
+        while pending and (left_ms := now + wait_ms - clock.monotonic_ms()) > 0:
+            reason = f"{counted(len(pending), 'topic')} to go"
+            client.waits.note("the quota controller_mutation_rate", reason, clock.monotonic_ms() - started_ms)
+            pause(clock, min(left_ms, 1_000))
+    return [results[name] for name in names]
 
 
 def default_replicas(client: ClusterClient, name: str) -> tuple[int, bool]:

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
+from odradek.client.admin import topics as admin
 from odradek.client.admin.topics import create_topic as create
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
@@ -15,7 +16,6 @@ from odradek.dev.cluster.brokers import DevCluster
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
-from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.timer.clock import Clock
 from odradek.timer.polling import wait_until
 
@@ -89,11 +89,8 @@ def delete_topic(cluster: DevCluster, clock: Clock, name: str) -> None:
 def delete_topics(cluster: DevCluster, clock: Clock, names: list[str]) -> None:
     """If all brokers run, the names can be used again when this returns. Raises CommandError."""
     with client_of(cluster) as client:
-        # Both fields say the same in different versions of the request.
-        states = [DeleteTopicState(name=name) for name in names]
-        request = DeleteTopicsRequest(topics=states, topic_names=names, timeout_ms=_TIMEOUT_MS)
-        for result in client.call_controller(request).responses:
-            check_code(result.error_code, result.error_message, f"topic {result.name}")
+        for name, result in zip(names, admin.delete_topics(client, names, _TIMEOUT_MS), strict=True):
+            check_code(*result, f"topic {name}")
         for name in names:
             _wait(cluster, clock, name, known=False)
         if all(broker.is_active for broker in cluster.brokers) and not wait_until(
