@@ -44,6 +44,7 @@ _OPTIONS = {
     "kafka_workers": ("shared", "whether pytest-xdist's workers share the `kafka` clusters: shared or separate"),
 }
 _CLUSTER_FILE = "a file of `odradek apply` that sets up the fixtures' clusters, relative to the root directory"
+_AUTO_CREATE = "whether the fixtures' brokers create a topic when a client first uses it"
 _CHAOS = "a seed, or several as in 1-5: run each test under faults that a correct application survives"
 _CHAOS_LISTS = {
     "kafka_chaos_faults": "the kinds of fault that chaos draws, as in default,failed-delivery",
@@ -198,6 +199,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         parser.addini(name, text, default=default)
     group.addoption("--kafka-cluster-file", action="append", metavar="FILE", help=_CLUSTER_FILE)
     parser.addini("kafka_cluster_file", _CLUSTER_FILE, type="linelist")
+    parser.addini("kafka_auto_create_topics", _AUTO_CREATE, type="bool", default=True)
     group.addoption("--kafka-chaos", help=_CHAOS)
     scalar: Any = str | int | bool if pytest.version_tuple >= (9, 2) else "string"
     parser.addini("kafka_chaos", _CHAOS, type=scalar, default="")
@@ -382,7 +384,7 @@ def _session_cluster(config: pytest.Config, directory: Path, settings: Settings)
         directory,
         name,
         settings.brokers,
-        dict(settings.config),
+        _broker_config(config, settings),
         data_dir=config.rootpath / data / name if data else None,
         **_cluster_options(config, settings),
     )
@@ -420,8 +422,9 @@ def kafka_cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     from odradek.cluster import Cluster
 
     settings = _settings(request.node, 3)
-    cluster = Cluster(settings.brokers, dict(settings.config), **_cluster_options(request.config, settings))
-    request.config.stash[_CHANGES].follow(cluster, outages=False)
+    config = request.config
+    cluster = Cluster(settings.brokers, _broker_config(config, settings), **_cluster_options(config, settings))
+    config.stash[_CHANGES].follow(cluster, outages=False)
     with cluster, _Reported(request, cluster, from_now=False):
         yield cluster
 
@@ -431,6 +434,11 @@ def _require_platform() -> None:
 
     if problem := unsupported_platform():
         pytest.fail(f"odradek: {problem}", pytrace=False)
+
+
+def _broker_config(config: pytest.Config, settings: Settings) -> dict[str, str]:
+    defaults = {} if config.getini("kafka_auto_create_topics") else {"auto.create.topics.enable": "false"}
+    return defaults | dict(settings.config)
 
 
 def _cluster_options(config: pytest.Config, settings: Settings) -> dict[str, Any]:

@@ -211,3 +211,20 @@ def test_the_fixtures_take_files_from_the_ini_file_or_a_marker(tmp_path):
             assert kafka_cluster.produce("t", "x", partition=2)
         """
     assert "2 passed" in run_pytest(tmp_path, textwrap.dedent(source))
+
+
+def test_the_fixtures_can_refuse_the_topics_that_the_files_lack(tmp_path):
+    (tmp_path / "pytest.ini").write_text("[pytest]\nkafka_cluster_file = one.yaml\nkafka_auto_create_topics = false\n")
+    (tmp_path / "one.yaml").write_text("topics: {declared: }")
+    source = """
+        from confluent_kafka import Producer
+
+        def test_a_service(kafka, kafka_topic):
+            errors = {}
+            producer = Producer({**kafka.client_config, "topic.metadata.propagation.max.ms": 100})
+            for topic in ("declared", kafka_topic, "forgotten"):
+                producer.produce(topic, "x", on_delivery=lambda error, it: error and errors.update({it.topic(): error}))
+            producer.flush(30)
+            assert {topic: error.name() for topic, error in errors.items()} == {"forgotten": "UNKNOWN_TOPIC_OR_PART"}
+        """
+    assert "1 passed" in run_pytest(tmp_path, textwrap.dedent(source))
