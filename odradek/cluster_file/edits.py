@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum, auto
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Protocol, Self, TypeVar
 
+from odradek.client.admin.origins import is_odradek
 from odradek.client.admin.permissions import ALTER, authorized_operations
 from odradek.client.cures import describe
 from odradek.network.protocol.errors import ErrorCode
@@ -50,6 +52,10 @@ class Site:
     """Whether all that exists stays as it is."""
     broker: int | None = None
     """The broker whose view is read; None for any."""
+
+    @cached_property
+    def is_odradek(self) -> bool:
+        return is_odradek(self.client)
 
     def ask(self, request: Request) -> Any:
         """The response to a request that only reads."""
@@ -100,7 +106,7 @@ class Objection(NamedTuple):
     is_denial: bool = False
     """Whether only the login's rights are at fault."""
     may_pass: bool = False
-    """Whether the comparison may have missed a change that was made a moment ago."""
+    """Whether the comparison may have missed a change that was made a moment ago, or since."""
 
 
 @dataclass

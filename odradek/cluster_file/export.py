@@ -4,24 +4,29 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterable
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from odradek.client.admin.acls import list_acls
 from odradek.client.admin.configs import configured_groups
-from odradek.client.admin.quotas import list_quotas
+from odradek.client.admin.quotas import DEFAULT_ENTITY, list_quotas
 from odradek.client.admin.topics import REGISTRY_TOPICS
 from odradek.client.admin.users import list_users
 from odradek.client.errors import CommandError
 from odradek.cluster_file.edits import DENIALS, Findings, Site, plain_error
 from odradek.cluster_file.model import AclRule, Declaration, QuotaEntity, Secret, TopicSpec, UserSpec, variable_stem
-from odradek.cluster_file.sections.configs import NO_GROUP_CONFIGS, overrides, read_configs
+from odradek.cluster_file.sections.configs import NO_GROUP_CONFIGS, overrides, portable_configs, read_configs
 from odradek.cluster_file.sections.topics import read_topics, replica_counts
+from odradek.cluster_file.translation import is_vendor_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
+if TYPE_CHECKING:
+    from odradek.cluster_file.sections.configs import Described
+
 K = TypeVar("K")
 V = TypeVar("V")
+_ACLS, _QUOTAS = "ACLs", "quotas"
 
 
 def read_cluster(
@@ -32,7 +37,7 @@ def read_cluster(
     warn: Callable[[str], None],
     on_refusal: Callable[[str], None] | None = None,
 ) -> Declaration:
-    """All but the subjects, the internal topics, and the configs that are defaults or throttles.
+    """All but the subjects, the internal and the vendors' topics, and the configs that are defaults or throttles.
 
     `topics` limits the topics, and nothing else. The topic configs of `in_effect` are included even if they are
     defaults. Each password is named by a variable. What the login may not read is left out, and `warn` is told.
@@ -40,6 +45,36 @@ def read_cluster(
     Raises CommandError for one of `topics` that cannot be read, ApiError and OSError.
     """
     site = Site(client)
+
+    def configs_of(entries: Described) -> dict[str, str] | None:
+        found = {key: value for key in in_effect if key in entries and (value := entries[key].value) is not None}
+        return found | overrides("topic", entries) or None
+
+    return _read(site, _topics(site, topics, configs_of, warn), warn, on_refusal)[0]
+
+
+def export_cluster(client: ClusterClient, *, warn: Callable[[str], None]) -> Declaration:
+    """`read_cluster` for a file that is applied later, to this cluster or another. Raises like it.
+
+    The topics' configs are `portable_configs`. A section that was read and is empty is declared as empty, so that a
+    comparison notices what is added to it.
+    """
+    site = Site(client)
+    found, unread = _read(site, _topics(site, None, lambda entries: portable_configs(site, entries), warn), warn, None)
+    if _ACLS not in unread:
+        found.acls.update({f"User:{name}": found.acls.get(f"User:{name}", frozenset()) for name in found.users})
+    if _QUOTAS not in unread:
+        named = {*found.users, *(each.removeprefix("User:") for each in found.acls if each.startswith("User:"))}
+        for name in named - {"*", DEFAULT_ENTITY}:
+            found.quotas.setdefault(QuotaEntity(user=name), {})
+    return found
+
+
+def _read(
+    site: Site, topics: dict[str, TopicSpec], warn: Callable[[str], None], on_refusal: Callable[[str], None] | None
+) -> tuple[Declaration, set[str]]:
+    """The declaration with these topics, and the sections that could not be read."""
+    unread = set()
 
     def section(name: str, right: str, read: Callable[[], dict[K, V]]) -> dict[K, V]:
         try:
@@ -49,19 +84,21 @@ def read_cluster(
         except ApiError as error:
             if error.code is not ErrorCode.SECURITY_DISABLED:
                 reason = f"the login needs {right}" if error.code in DENIALS else plain_error(error.code, error.message)
-                if on_refusal is None or name not in ("ACLs", "quotas"):
+                if on_refusal is None or name not in (_ACLS, _QUOTAS):
                     warn(f"the {name} are left out: {reason}")
                 else:
                     on_refusal(f"the {name}: {reason}")
+        unread.add(name)
         return {}
 
-    return Declaration(
-        _topics(site, topics, in_effect, warn),
+    found = Declaration(
+        topics,
         section("users", "Describe on the cluster", lambda: _users(site)),
-        section("ACLs", "Describe on the cluster", lambda: _by_principal(list_acls(site.ask))),
-        section("quotas", "DescribeConfigs on the cluster", lambda: _quotas(site, warn)),
+        section(_ACLS, "Describe on the cluster", lambda: _by_principal(list_acls(site.ask))),
+        section(_QUOTAS, "DescribeConfigs on the cluster", lambda: _quotas(site, warn)),
         section("configs of groups", "DescribeConfigs on the cluster", lambda: _groups(site, warn)),
     )
+    return found, unread
 
 
 def unnamed_objects(site: Site, declaration: Declaration, warn: Callable[[str], None]) -> list[tuple[str, str]]:
@@ -78,11 +115,15 @@ def unnamed_objects(site: Site, declaration: Declaration, warn: Callable[[str], 
 
 
 def _topics(
-    site: Site, names: Collection[str] | None, in_effect: Collection[str], warn: Callable[[str], None]
+    site: Site,
+    names: Collection[str] | None,
+    configs_of: Callable[[Described], dict[str, str] | None],
+    warn: Callable[[str], None],
 ) -> dict[str, TopicSpec]:
     found = read_topics(site, names)
     if names is None:
         found = {name: each for name, each in found.items() if not each.internal and name not in REGISTRY_TOPICS}
+        found = {name: each for name, each in found.items() if not is_vendor_topic(name)}
     for name, each in found.items():
         if each.error:
             raise CommandError(f"topic {name}: {plain_error(each.error, name)}")
@@ -94,12 +135,13 @@ def _topics(
     counts = replica_counts(site, list(found.values()), dict.fromkeys(found, 0))
     specs = {}
     for name, topic in sorted(found.items()):
-        entries, factors = described.get(name, {}), counts[name].after
-        configs = {key: value for key in in_effect if key in entries and (value := entries[key].value) is not None}
+        factors = counts[name].after
         if len(factors) > 1:
             warn(f"the replication factor of topic {name} is left out, because its partitions differ in it")
         factor = min(factors) if len(factors) == 1 else None
-        specs[name] = TopicSpec(len(topic.partitions), factor, configs | overrides("topic", entries) or None)
+        specs[name] = TopicSpec(
+            len(topic.partitions), factor, configs_of(described[name]) if name in described else None
+        )
     return specs
 
 

@@ -21,7 +21,9 @@ from odradek.cluster_file.sections.quotas import compare_quotas
 from odradek.cluster_file.sections.topics import TopicCreation, compare_topics, read_topics
 from odradek.cluster_file.sections.users import compare_users
 from odradek.network.protocol.errors import ApiError
+from odradek.network.socket_wrappers import AuthenticationFailed
 from odradek.timer.clock import pause
+from odradek.timer.polling import wait_until
 
 SETTLE_MS = 20_000
 """The longest wait for all brokers to know of a change."""
@@ -31,6 +33,10 @@ _LOOK_MS = 20
 _SHOWN_PROBLEMS = 20
 _NEED_EARLIER_CHANGES = (Phase.OLD_ALLOWS, Phase.OLD_DENIES, Phase.REPLICAS, Phase.OWN_ACLS, Phase.OWN_PASSWORD)
 _UNKNOWN_CONFIG = re.compile(r"Unknown (?:topic|group) config name: ([^\s;]+)")
+
+
+class OvertakenError(CommandError):
+    """Somebody else has changed the cluster since the comparison, so a new one finds what is left to do."""
 
 
 @dataclass
@@ -70,19 +76,33 @@ class Rollout:
                 if lagging := self._wait_for_brokers(unconfirmed):
                     raise CommandError(f"{lagging}, so the remaining changes were not made")
                 unconfirmed = []
-            refused = []
+            refused: dict[str, Objection] = {}
             for edit, objection in zip(edits, type(edits[0]).send(self.site, edits), strict=True):
                 if objection is not None:
-                    refused.append(self._explained(edit, objection, ()))
+                    refused[self._explained(edit, objection, ())] = objection
                     continue
                 unconfirmed.append(edit)
                 for drift in edit.drifts:
                     self.done.append(drift)
                     on_done(drift)
             if refused:
-                raise CommandError(_listed("a change was refused", list(dict.fromkeys(refused))))
+                error = OvertakenError if all(each.may_pass for each in refused.values()) else CommandError
+                raise error(_listed("a change was refused", list(refused)))
         if lagging := self._wait_for_brokers(unconfirmed):
             self.findings.notes.append(lagging)
+
+    def require_agreement(self) -> None:
+        """Compare again after `carry_out`, except for the subjects. Raises OvertakenError if anything differs."""
+        site, declaration = replace(self.site, sets_passwords=False), replace(self.declaration, subjects={})
+        left: list[str] = []
+
+        def agrees() -> bool:
+            left[:] = [str(drift) for edit in compare(site, declaration, Findings()) for drift in edit.drifts]
+            return not left
+
+        with contextlib.suppress(AuthenticationFailed):  # the login's own password has changed
+            if not wait_until(agrees, site.client.clock, _PATIENCE_MS, interval_ms=_PATIENCE_MS // 10):
+                raise OvertakenError(_listed("the cluster has changed meanwhile, and still differs", left))
 
     def _explained(self, edit: Edit, objection: Objection, config_keys: Collection[str]) -> str:
         if objection.is_denial:

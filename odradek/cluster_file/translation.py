@@ -12,6 +12,17 @@ _MAX_INT32 = 2**31 - 1
 _REDPANDAS_LONGEST_MS = (2**63 - 1) // 1_000_000
 _BEFORE, _AFTER = "message.timestamp.before.max.ms", "message.timestamp.after.max.ms"
 
+CONTENT_DEFAULTS = {
+    "cleanup.policy": "delete",
+    "retention.ms": "604800000",
+    "retention.bytes": "-1",
+    "delete.retention.ms": "86400000",
+    "min.compaction.lag.ms": "0",
+    "max.message.bytes": "1048588",
+    "message.timestamp.type": "CreateTime",
+}
+"""Kafka's defaults for the configs that decide which records a topic holds. A copy keeps these even if inherited."""
+
 _VENDOR_TOPICS = frozenset(
     {
         "__amazon_msk_canary",

@@ -40,6 +40,14 @@ def sent(monkeypatch):
     return names
 
 
+def with_mutation_rate(site, folder, user, rate):
+    """The login of a new user who has this quota, and all rights to the topics that begin with its name."""
+    acls = [{"topic": f"{user}-*", "operations": "all"}]
+    keys = {"password": {"env": "P"}, "acls": acls, "quotas": {"controller_mutation_rate": rate}}
+    site.as_root(folder).ensure(json.dumps({"users": {user: keys}}), environment={"P": "p"})
+    return site.as_user(folder, user, "p")
+
+
 class OnEveryBroker:
     def test_a_second_run_finds_nothing_however_values_are_spelled(self, root):
         root.ensure("""
@@ -324,6 +332,85 @@ class OnEveryBroker:
         assert "added" not in found.users
         assert parse_text(to_text(found), "copy").acls == found.acls
 
+    def test_an_export_notices_a_first_config_acl_or_quota(self, root):
+        root.ensure("{topics: {untouched: }, users: {idle: {password: {env: I}}}}", environment={"I": "i"})
+        exported = root.export().read_text()
+        root.ensure("""
+            topics: {untouched: {configs: {retention.ms: 1m}}}
+            users: {idle: {acls: [{topic: untouched, operations: all}], quotas: {producer_byte_rate: 1}}}
+            """)
+        assert [each[:2] for each in root.changes(exported)] == [
+            ("untouched", "retention.ms"),
+            ("user idle", "producer_byte_rate"),
+            ("User:idle", "allow all on topic untouched"),
+        ]
+
+    def test_an_export_does_not_call_empty_what_it_may_not_read(self, site, root, tmp_path):
+        text = """
+            topics: {veiled: {configs: {retention.ms: 1h}}}
+            users: {peeker: {password: {env: P}, acls: [{topic: veiled, operations: describe}, %s]}}
+            """
+        root.ensure(text % "{cluster: true, operations: describe}", environment={"P": "p"})
+        found = site.as_user(tmp_path, "peeker", "p").exported()
+        assert (found.topics["veiled"].configs, "peeker" in found.users, found.quotas) == (None, True, {})
+
+    def test_inherited_configs_are_exported_and_agree(self, site, root):
+        root.ensure("topics: {heir: }")
+        defaults = {"log.cleanup.policy": "compact", "log.retention.ms": "-1"}
+        site.cluster.alter_configs(4, "", defaults)
+        try:
+            wanted = {"cleanup.policy": "compact", "retention.ms": "-1"}
+            eventually(lambda: root.exported().topics["heir"].configs == wanted)
+            exported = root.export().read_text()
+            assert not root.changes(exported)
+        finally:
+            site.cluster.alter_configs(4, "", dict.fromkeys(defaults))
+        eventually(lambda: {each[1] for each in root.changes(exported) if each[0] == "heir"} == wanted.keys())
+
+    def test_an_export_translates_configs_and_still_agrees(self, root):
+        configs = {"flush.messages": str(2**63 - 1)}
+        if self.KIND == "kafka":
+            configs |= {"message.timestamp.difference.max.ms": "5"}
+        root.ensure(json.dumps({"topics": {"spelled-out": {"configs": configs}, "__amazon_msk_canary": None}}))
+        limits = {"message.timestamp.before.max.ms": "5", "message.timestamp.after.max.ms": "5"}
+        topics = root.exported().topics
+        assert topics["spelled-out"].configs == {"odradek": configs, "kafka": limits, "kraft": {}}[self.KIND]
+        assert "__amazon_msk_canary" not in topics
+        assert not root.changes(root.export().read_text())
+
+    def test_a_user_whose_name_looks_like_a_principal_is_exported(self, root):
+        assert root.run("users", "set", "User:odd", "--password-file", root.write("p", "password")).code == 0
+        eventually(lambda: "User:odd" in root.exported().users)
+        assert not root.changes(root.export().read_text())
+
+    @pytest.mark.parametrize("name", ["raced", "bystander"])
+    def test_what_changes_while_it_asks_is_noticed(self, site, root, monkeypatch, name):
+        def interfere(*_, **__):
+            if name == "raced":
+                site.cluster.create_topic(f"{name}-raced")
+            else:
+                site.cluster.alter_configs(2, f"{name}-bystander", {"cleanup.policy": "compact"})
+
+        root.ensure(f"topics: {{{name}-bystander: }}")
+        text = f"""
+            topics:
+              {name}-raced: {{partitions: 3, configs: {{cleanup.policy: compact}}}}
+              {name}-bystander: {{configs: {{}}}}
+            """
+        with monkeypatch.context() as patch:
+            patch.setattr("click.confirm", interfere)
+            done = root.apply(text)
+        assert (done.code, f"topic {name}-{name}: " in done.err, "meanwhile" in done.err) == (1, True, True), done
+        assert ("done: " in done.out) == (name == "bystander")
+        root.ensure(text)
+
+    def test_a_quota_of_mutations_only_slows_it_down(self, site, tmp_path):
+        slowed, names = with_mutation_rate(site, tmp_path, "slow", 1), [f"slow-{number}" for number in range(13)]
+        slowed.ensure(json.dumps({"topics": dict.fromkeys(names)}))
+        slowed.ensure(json.dumps({"topics": {name: {"partitions": 2} for name in names[:2]}}))
+        done = slowed.run("topics", "delete", *names[-2:])
+        assert (done.code, done.out.count("Deleted")) == (0, 2), done
+
 
 class TestOnOdradek(OnEveryBroker):
     KIND = "odradek"
@@ -341,6 +428,34 @@ class TestOnOdradek(OnEveryBroker):
         text = "topics: {imported: &all {configs: {retention.ms: 30d}}, mixed: *all, recent: *all, unused: *all}"
         assert {each[0] for each in root.changes(text) if each[4]} == {"imported", "mixed"}
         assert not any(each[4] for each in root.changes(text.replace("30d", "-1")))
+
+    def test_a_retention_of_moments_and_rights_to_everything_are_risky(self, root):
+        root.ensure("{topics: {brief: {configs: {retention.ms: 10}}}, users: {all: {consumes: {topics: '*'}}}}")
+        try:
+            assert root.changes("""
+                topics:
+                  clicks: {partitions: 1, configs: {retention.ms: 30}}
+                  views: {configs: {retention.ms: 1m}}
+                  brief: {configs: {retention.ms: 30}}
+                users:
+                  tracker:
+                    produces: {topics: [clicks], subjects: ["*"]}
+                    consumes: {subjects: ["*"]}
+                """) == [
+                ("clicks", "", None, "partitions 1, retention.ms 30", True),
+                ("views", "", None, "retention.ms 1m", False),
+                ("brief", "retention.ms", "10", "30", True),
+                ("User:tracker", "allow describe on topic *", None, "", False),
+                ("User:tracker", "allow write on topic *", None, "", True),
+                ("User:tracker", "allow write on topic clicks", None, "", False),
+            ]
+        finally:
+            root.ensure("users: {all: {acls: []}}")
+
+    def test_a_config_that_equals_a_built_in_default_is_set(self, root):
+        root.ensure("topics: {unset: }")
+        text = "topics: {unset: {configs: {retention.ms: 7d, cleanup.policy: delete}}}"
+        assert [each[1] for each in root.changes(text)] == ["retention.ms", "cleanup.policy"]
 
     def test_a_first_flush_interval_is_risky_because_it_ends_the_default_syncs(self, root):
         root.ensure("topics: {synced: }")

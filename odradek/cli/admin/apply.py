@@ -142,6 +142,7 @@ def _carry_out(rollout: Rollout) -> None:
     total, noted = len(rollout.drifts), len(rollout.findings.notes)
     try:
         rollout.carry_out(lambda drift: click.echo(escaped(f"done: {drift}"), err=not is_for_people()))
+        rollout.require_agreement()
     except BaseException:
         warn(f"{len(rollout.done)} of {counted(total, 'change')} confirmed; the same command finishes the rest")
         raise

@@ -12,7 +12,7 @@ from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.schemas.registry_options import admin_of, chosen_registry, given
 from odradek.cli.terminal.output import say, warn
 from odradek.client.errors import CommandError
-from odradek.cluster_file.export import read_cluster
+from odradek.cluster_file.export import export_cluster
 from odradek.cluster_file.model import SubjectSpec
 from odradek.cluster_file.schema_export import read_registry, schema_text
 from odradek.cluster_file.writing import to_text
@@ -36,7 +36,7 @@ def command(file: Path, bootstrap_server: str, force: bool, no_schemas: bool) ->
     if str(file) == "-":
         raise CommandError("an export cannot go to standard output, because it has a folder of schemas; name a file", 2)
     with cluster(bootstrap_server) as client:
-        found = read_cluster(client, warn=warn)
+        found = export_cluster(client, warn=warn)
     found = replace(found, subjects={} if no_schemas else _subjects())
     schemas = [schema for spec in found.subjects.values() for schema in spec.schemas]
     texts = {file.parent / each.file: schema_text(each.content) for each in schemas}

@@ -27,6 +27,8 @@ from odradek.network.server.connections.connection_info import java_host
 from odradek.reporting.plurals import counted
 
 _FIRST = "with allow.everyone.if.no.acl.found, the resource's first ACL locks out all others"
+_LOOKS = ("describe", "describe-configs")
+_CHANGES_ACLS = ("alter", "all")
 _LAST = "; with allow.everyone.if.no.acl.found, the resource is then open to all"
 
 
@@ -62,6 +64,10 @@ def compare_acls(
             risk = "" if is_new else "a deny locks the principal out"
         elif rule.principal == EVERYBODY:
             risk = "it lets in every user"
+        elif (rule.resource, rule.pattern, rule.name) == ("topic", LITERAL, "*") and rule.operation not in _LOOKS:
+            risk = "it applies to every topic"
+        elif rule.resource == "cluster" and rule.operation in _CHANGES_ACLS:
+            risk = "the principal can grant itself any right"
         else:
             risk = "" if is_new or _is_guarded(rule, guarded) else _FIRST
         if not _is_address(rule.host):
@@ -101,7 +107,7 @@ def _possible_logins(site: Site, rules: set[AclRule]) -> set[str]:
         rule.principal
         for rule in rules
         if (rule.resource, rule.permission) == ("cluster", ALLOW)
-        and rule.operation in ("alter", "all")
+        and rule.operation in _CHANGES_ACLS
         and rule.covers(CLUSTER_NAME)
     } - {EVERYBODY}
 

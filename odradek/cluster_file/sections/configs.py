@@ -16,7 +16,8 @@ from odradek.client.admin.configs import (
 from odradek.client.times import duration_text
 from odradek.cluster_file.edits import DENIALS, Drift, Findings, Phase, Site, ValidatedEdit, changed_keys, plain_error
 from odradek.cluster_file.model import Declaration
-from odradek.cluster_file.sections.config_risks import risk_of
+from odradek.cluster_file.sections.config_risks import brevity_risk, risk_of
+from odradek.cluster_file.translation import CONTENT_DEFAULTS, translated
 from odradek.network.protocol.errors import ErrorCode
 
 if TYPE_CHECKING:
@@ -83,6 +84,16 @@ def overrides(kind: str, described: Described) -> dict[str, str]:
     }
 
 
+def portable_configs(site: Site, described: Described) -> dict[str, str]:
+    """The configs with which a topic behaves in another cluster as it does in this one."""
+    own = overrides("topic", described)
+    inherited = {
+        key: value for key in CONTENT_DEFAULTS if key in described and (value := described[key].value) is not None
+    }
+    found = translated(inherited | own, is_odradek=site.is_odradek)
+    return {key: value for key, value in found.items() if key in own or value != CONTENT_DEFAULTS.get(key)}
+
+
 def is_built_in(entry: DescribeConfigsResourceResult | None) -> bool:
     """Whether a config is set nowhere, not even for the brokers."""
     return entry is not None and entry.config_source == DEFAULT_CONFIG
@@ -118,10 +129,25 @@ def _changes(site: Site, kind: str, wanted: Mapping[str, str], described: Descri
         if (entry := described.get(key)) and (entry.read_only or entry.config_source == _OWN_SOURCES[kind]):
             present[key] = wanted[key] if entry.value is None else entry.value
 
-    def is_same(key: str) -> bool:
-        return _meaning(present[key], described[key].config_type) == _meaning(wanted[key], described[key].config_type)
+    def is_wanted(key: str, value: str | None) -> bool:
+        config_type = described[key].config_type if key in described else 0
+        return value is not None and _meaning(value, config_type) == _meaning(wanted[key], config_type)
 
-    return changed_keys(present, wanted, is_same, adds_only=site.adds_only)
+    changes = changed_keys(present, wanted, lambda key: is_wanted(key, present[key]), adds_only=site.adds_only)
+    if site.adds_only or not changes:
+        return changes
+    portable = portable_configs(site, described) if kind == "topic" else present
+
+    def agrees(key: str) -> bool:
+        """By inheritance, or as an export of this cluster would write it."""
+        if key not in wanted:
+            return key not in portable and translated({key: present[key]}).keys() <= wanted.keys()
+        entry = described.get(key)
+        # A built-in default is set all the same: Odradek's retention, syncs and minimum ISR differ once they are set.
+        in_effect = None if entry is None or is_built_in(entry) else entry.value
+        return is_wanted(key, portable.get(key)) or is_wanted(key, in_effect)
+
+    return {key: value for key, value in changes.items() if not agrees(key)}
 
 
 def _meaning(text: str, config_type: int) -> object:
@@ -143,8 +169,8 @@ def _drift(
     kind: str, name: str, key: str, entry: DescribeConfigsResourceResult | None, value: str | None, then: str | None
 ) -> Drift:
     if entry is None or entry.value is None:
-        return Drift(kind, name, key, None, shown(key, value or ""))
-    risk = risk_of(key, entry.value, then, is_first=is_built_in(entry))
+        return Drift(kind, name, key, None, shown(key, value or ""), brevity_risk(key, value))
+    risk = brevity_risk(key, then) or risk_of(key, entry.value, then, is_first=is_built_in(entry))
     before = shown(key, entry.value) + ("" if entry.config_source == _OWN_SOURCES[kind] else " (default)")
     return Drift(kind, name, key, before, None if value is None else shown(key, value), risk)
 

@@ -8,7 +8,14 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple, Self
 
 from odradek.client.admin.origins import read_origins
-from odradek.client.admin.topics import BROKER_DEFAULT, NOT_YET, create_topics, grow_topics, new_topic
+from odradek.client.admin.topics import (
+    BROKER_DEFAULT,
+    NOT_YET,
+    TOPIC_PATIENCE_MS,
+    create_topics,
+    grow_topics,
+    new_topic,
+)
 from odradek.client.errors import CommandError
 from odradek.client.placement.replicas import Ongoing, ongoing
 from odradek.cluster_file.edits import (
@@ -23,6 +30,7 @@ from odradek.cluster_file.edits import (
     plain_error,
 )
 from odradek.cluster_file.model import MIN_ISR, Declaration, TopicSpec
+from odradek.cluster_file.sections.config_risks import brevity_risk
 from odradek.cluster_file.sections.configs import ConfigEdit, config_edits, read_configs, shown
 from odradek.cluster_file.sections.first_retentions import mark_first_retentions
 from odradek.log.topic_partition import TopicPartition
@@ -30,6 +38,7 @@ from odradek.network.client.cluster_metadata import ClusterMetadata, TopicMetada
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.schemas.registry.subjects import acl_topic
+from odradek.timer.polling import wait_until
 
 if TYPE_CHECKING:
     from odradek.cluster_file.sections.configs import Described
@@ -62,9 +71,30 @@ class TopicCreation(ValidatedEdit):
             )
             for each in edits
         ]
-        results = create_topics(site.client, topics, validate_only=validate_only)
-        # After a validation, an existing topic is that of a request whose response was lost.
-        return [(0, None) if not validate_only and it[0] == ErrorCode.TOPIC_ALREADY_EXISTS else it for it in results]
+        return create_topics(site.client, topics, validate_only=validate_only)
+
+    @classmethod
+    def send(cls, site: Site, edits: Sequence[Self]) -> list[Objection | None]:
+        results = cls.request(site, edits, validate_only=False)
+        return [
+            edit.against_existing(site) if result[0] == ErrorCode.TOPIC_ALREADY_EXISTS else edit.objection(*result)
+            for edit, result in zip(edits, results, strict=True)
+        ]
+
+    def against_existing(self, site: Site) -> Objection | None:
+        """The topic is that of a request whose response was lost, or a client has created it since the comparison."""
+        differences: list[str] = []
+
+        def is_known() -> bool:
+            findings = Findings()
+            edits = list(compare_topics(site, Declaration({self.name: self.spec}), findings))
+            differences[:] = [*(str(drift) for each in edits for drift in each.drifts), *findings.problems]
+            return not any(isinstance(each, TopicCreation) for each in edits)
+
+        if not wait_until(is_known, site.client.clock, TOPIC_PATIENCE_MS, interval_ms=100):
+            return self.objection(ErrorCode.TOPIC_ALREADY_EXISTS, None)
+        text = f"another client has created it meanwhile, and it differs ({'; '.join(differences)})"
+        return Objection(text, may_pass=True) if differences else None
 
 
 @dataclass(frozen=True)
@@ -209,7 +239,8 @@ def _creation(name: str, spec: TopicSpec) -> TopicCreation:
     values = {"partitions": spec.partitions, _FACTOR: spec.replication_factor}
     texts = [f"{key} {value}" for key, value in values.items() if value]
     texts += [f"{key} {shown(key, value)}" for key, value in (spec.configs or {}).items()]
-    return TopicCreation(Phase.TOPICS, (Drift("topic", name, "", None, ", ".join(texts)),), spec)
+    risk = max((brevity_risk(*each) for each in (spec.configs or {}).items()), default="")
+    return TopicCreation(Phase.TOPICS, (Drift("topic", name, "", None, ", ".join(texts), risk),), spec)
 
 
 def _factor_edits(

@@ -11,7 +11,7 @@ from odradek.client.admin.acls import EVERYBODY
 from odradek.client.errors import CommandError
 from odradek.cluster_file.edits import Site
 from odradek.cluster_file.model import Declaration, Secret, UserSpec
-from odradek.cluster_file.rollout import prepare
+from odradek.cluster_file.rollout import OvertakenError, Rollout, prepare
 from odradek.dev.cluster.brokers import DevCluster
 from odradek.dev.cluster.topics import client_of
 from odradek.dev.security.settings import BROKER, MECHANISM, DevSecurity
@@ -49,16 +49,25 @@ def apply_declared(
     login = {} if security is None else security.access(security.brokers_user, cluster.bootstrap).java()
     try:
         with client_of(cluster) as client:
-            rollout = prepare(
-                Site(client, registry.admin() if registry else None, login), wanted, probes_registry=False
-            )
-            rollout.require_no_problems(TOPIC_AND_GROUP_KEYS)
-            rollout.carry_out()
+            rollout = _roll_out(Site(client, registry.admin() if registry else None, login), wanted)
     except (CommandError, SchemaError, OSError, ApiError) as error:
         raise CommandError(f"cannot apply the cluster files; {error}") from None
     for note in rollout.findings.notes:
         if not note.startswith(EVERYBODY):  # the denials that protect the registry's topics are the cluster's own
             tell(f"warning: {note}")
+
+
+def _roll_out(site: Site, declaration: Declaration, attempts: int = 3) -> Rollout:
+    """After a reset, a producer that is still running may be the first to create a topic."""
+    rollout = prepare(site, declaration, probes_registry=False)
+    rollout.require_no_problems(TOPIC_AND_GROUP_KEYS)
+    try:
+        rollout.carry_out()
+    except OvertakenError:
+        if attempts == 1:
+            raise
+        return _roll_out(site, declaration, attempts - 1)
+    return rollout
 
 
 def _for_logins(declaration: Declaration, security: DevSecurity | None) -> Declaration:

@@ -105,6 +105,13 @@ def test_files_as_editors_save_them(folder, saved):
     assert read_files([folder / "saved.yaml"]) == read_files([folder / "c.yaml"])
 
 
+@pytest.mark.parametrize("options", [{}, {"ensure_ascii": False}, {"indent": 1, "separators": (",", "\n:")}])
+def test_json_is_read_as_json(options):
+    name = "launch \U0001f680 \x7f\x85\u2028 \\ud83d"
+    text = json.dumps({"x-note": name, "groups": {name: {"configs": {"a": "null", "b": 1.50}}}}, **options)
+    assert parse_text(text, "c.json").groups == {name: {"a": "null", "b": "1.5"}}
+
+
 def test_json_with_tabs_is_read():
     text = json.dumps({"$schema": "x", "topics": {"t": {"configs": {"preallocate": True}}, "u": None}}, indent="\t")
     assert parse_text(text, "c.json").topics == {"t": TopicSpec(configs={"preallocate": "true"}), "u": TopicSpec()}
@@ -144,6 +151,8 @@ def test_json_with_tabs_is_read():
         ("subjects: {s: missing.avsc}", "missing.avsc: No such file or directory"),
         ("topics: !include more.yaml", "1: YAML tags are not supported"),
         ("topics: &a {t: *a}", "1: this alias has no anchor before it"),
+        ('{"topics": {"t": null,\n"t": {}}}', "2: the key 't' is repeated; merge it with that in line 1"),
+        ('{\n"groups": {"\\ud83d": null}}', "2: a text has half of a surrogate pair"),
         ("# nothing", " the file is empty"),
         ("x-a: " + "[" * 30 + "]" * 30, "1: the file is nested too deeply"),
         ("x-a: " + "[" * 100_000, " nest"),
@@ -254,6 +263,7 @@ def test_an_export_with_an_odd_name_is_read_back(name):
         },
     )
     assert parse_text(to_text(declaration), "c.yaml") == declaration
+    assert parse_text(to_text(declaration, as_json=True), "c.json") == declaration
 
 
 def test_the_export_in_an_earlier_backup_is_read():
