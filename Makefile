@@ -118,10 +118,12 @@ $(VENV)/.compiled: $(VENV)/.test | loops
 	$(BIN)/mypy >/dev/null & $(COLLECT) >/dev/null; wait
 	@touch $@
 
+# The releases of numpy and pandas that serve the older Pythons have no wheels for 3.15.
 lock:
 	$(PYTHON) -m venv --clear build/lock
 	build/lock/bin/python -m pip install --quiet --disable-pip-version-check --no-compile '.[test,kerberos]'
-	{ echo '# The versions that `make test` installs. Written by `make lock`.'; build/lock/bin/python -m pip freeze --all --exclude odradek --exclude pip; } >$(LOCK)
+	{ echo '# The versions that `make test` installs. Written by `make lock`.'; build/lock/bin/python -m pip freeze --all --exclude odradek --exclude pip; } \
+		| sed -E 's/^(numpy|pandas)==.*/&; python_version < "3.15"/' >$(LOCK)
 
 run: $(VENV)/.dev
 	$(CACHING) $(BIN)/python -m odradek.dev.demo
