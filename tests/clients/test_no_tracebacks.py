@@ -44,7 +44,7 @@ VALID: dict[str, dict[str, str | None]] = {
     "configs describe": {"--topic": TOPIC},
     "configs set": {"--topic": TOPIC, "pairs": "retention.ms=100000000"},
     "consume": {"--timeout-ms": "1"},
-    "copy": {"source": TOPIC, "target": TOPIC, "--max": "1"},
+    "copy": {"source": TOPIC, "target": TOPIC, "--max": "1", "--force": None},
     "delete-records": {"offsets": f"{TOPIC}:0:0"},
     "dev": {"--brokers": "1", "--port": "0", "--detach": None, "--ready-timeout-ms": "0"},
     "elect-leaders": {"--topic": TOPIC},
