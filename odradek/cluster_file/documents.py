@@ -17,10 +17,13 @@ MAX_VALUES = 1_000_000
 _CHARACTERS_PER_VALUE = 64
 _NULLS = ("", "~", "null", "Null", "NULL")
 _MERGE = "<<"
+_COMMENTS = "comments begin with #, and only YAML has them"
 _HINTS = {
     "\xa0": "replace the no-break space with a plain one",
     "\t": "indent with spaces, not tabs",
     "```": "remove the Markdown fence",
+    "// ": _COMMENTS,
+    "/* ": _COMMENTS,
     "*": "put * in quotes",
 }
 """Advice for a syntax error, by what its line or the previous one contains."""
@@ -130,6 +133,8 @@ class _Builder:
         if isinstance(event, yaml.ScalarEvent):
             if _SURROGATE.search(event.value):
                 raise found.error("a text has half of a surrogate pair, which is no character")
+            if event.implicit[0] and re.match(r"/[/*].*\s", event.value):  # it would swallow the value after it
+                raise found.error(_COMMENTS)
             found.value = None if event.value in _NULLS and event.implicit[0] else event.value
             self._count(found, 1 + len(event.value) // _CHARACTERS_PER_VALUE)
         else:

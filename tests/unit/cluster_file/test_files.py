@@ -153,6 +153,8 @@ def test_json_with_tabs_is_read():
         ("topics: &a {t: *a}", "1: this alias has no anchor before it"),
         ('{"topics": {"t": null,\n"t": {}}}', "2: the key 't' is repeated; merge it with that in line 1"),
         ('{\n"groups": {"\\ud83d": null}}', "2: a text has half of a surrogate pair"),
+        ('{"users": {"u": {"consumes": {"groups": ["a", // old\n "b"]}}}}', "1: comments begin with #"),
+        ('{"topics": {\n// ours\n"t": null}}', "2: comments begin with #"),
         ("# nothing", " the file is empty"),
         ("x-a: " + "[" * 30 + "]" * 30, "1: the file is nested too deeply"),
         ("x-a: " + "[" * 100_000, " nest"),
