@@ -12,6 +12,7 @@ from odradek.log.deletion.cuts import discard_snapshots, sync_start
 from odradek.log.deletion.holders import before_first_held
 from odradek.log.deletion.returned import keep_undeleted, keep_unloaded
 from odradek.log.files.checkpoint import read_start
+from odradek.log.partition.filling import is_filling
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.state import both_locks
 from odradek.log.segments.segment import LogSegment
@@ -23,13 +24,14 @@ def delete_old_segments(log: PartitionLog, *, is_requested: bool = False) -> int
     """Apply all rules of the topic's policy; returns the number of segments deleted.
 
     With `delete` in `cleanup.policy`: log start offset, `retention.bytes`, `retention.ms`, in this order; otherwise
-    (compaction only) the log start offset. So too for a tiered log, whose retention covers the store. Raises
-    `StorageError`.
+    (compaction only) the log start offset. So too for a tiered log, whose retention covers the store, and for one that
+    is being filled, whose start follows its origin's. Raises `StorageError`.
     """
     with log.io(f"applying retention to {log.topic_partition}"):
         config = log.config
         deleted = remove_below_start(log)
-        if config.delete and not config.remote_storage_enable and log.env.may_expire(log.topic_partition):
+        is_expiring = config.delete and not config.remote_storage_enable and not is_filling(log)
+        if is_expiring and log.env.may_expire(log.topic_partition):
             size, age = config.retention_bytes, config.retention_ms
             deleted += _expire(log, config, partial(over_size, log, size), f"retention.bytes={size}")
             time_of = attrgetter("largest_timestamp") if is_requested else partial(retained_from_ms, config)

@@ -44,7 +44,7 @@ _JOBS = {
         "acls": ("odradek.cli.admin.acls", "List, add and remove access control lists."),
     },
     "Operate a cluster": {
-        "migrate": ("odradek.cli.migrate", "Move topics from any Kafka cluster, with their offsets."),
+        "migrate": ("odradek.cli.copying.migrate", "Move topics from any Kafka cluster, with their offsets."),
         "cluster": ("odradek.cli.cluster.command", "Describe the cluster and check its health."),
         "brokers": ("odradek.cli.replicas.brokers", "List, rebalance and decommission brokers."),
         "reassign": ("odradek.cli.replicas.reassign", "Move replicas between brokers."),
@@ -54,7 +54,7 @@ _JOBS = {
         "bench": ("odradek.cli.records.bench", "Measure produce and consume throughput and latency."),
     },
     "Inspect and repair storage": {
-        "backup": ("odradek.cli.backup", "Back up a cluster, and restore it with the same offsets."),
+        "backup": ("odradek.cli.copying.backup", "Back up a cluster, and restore it with the same offsets."),
         "log-dirs": ("odradek.cli.replicas.log_dirs", "Show log directories, their replicas and their disks."),
         "log": ("odradek.cli.log", "Dump and verify log files, and deal with damage."),
         "remote": ("odradek.cli.remote.command", "Verify and repair the store of tiered topics, and restore from it."),

@@ -20,13 +20,15 @@ from odradek.cluster_file.translation import is_vendor_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.reporting.plurals import counted
 
 if TYPE_CHECKING:
     from odradek.cluster_file.sections.configs import Described
 
 K = TypeVar("K")
 V = TypeVar("V")
-_ACLS, _QUOTAS = "ACLs", "quotas"
+ACLS, QUOTAS = "ACLs", "quotas"
+"""The sections of which `on_refusal` is told."""
 
 
 def read_cluster(
@@ -35,7 +37,7 @@ def read_cluster(
     *,
     in_effect: Collection[str] = (),
     warn: Callable[[str], None],
-    on_refusal: Callable[[str], None] | None = None,
+    on_refusal: Callable[[str, str], None] | None = None,
 ) -> Declaration:
     """All but the subjects, the internal and the vendors' topics, and the configs that are defaults or throttles.
 
@@ -61,9 +63,9 @@ def export_cluster(client: ClusterClient, *, warn: Callable[[str], None]) -> Dec
     """
     site = Site(client)
     found, unread = _read(site, _topics(site, None, lambda entries: portable_configs(site, entries), warn), warn, None)
-    if _ACLS not in unread:
+    if ACLS not in unread:
         found.acls.update({f"User:{name}": found.acls.get(f"User:{name}", frozenset()) for name in found.users})
-    if _QUOTAS not in unread:
+    if QUOTAS not in unread:
         named = {*found.users, *(each.removeprefix("User:") for each in found.acls if each.startswith("User:"))}
         for name in named - {"*", DEFAULT_ENTITY}:
             found.quotas.setdefault(QuotaEntity(user=name), {})
@@ -71,7 +73,7 @@ def export_cluster(client: ClusterClient, *, warn: Callable[[str], None]) -> Dec
 
 
 def _read(
-    site: Site, topics: dict[str, TopicSpec], warn: Callable[[str], None], on_refusal: Callable[[str], None] | None
+    site: Site, topics: dict[str, TopicSpec], warn: Callable[[str], None], on_refusal: Callable[[str, str], None] | None
 ) -> tuple[Declaration, set[str]]:
     """The declaration with these topics, and the sections that could not be read."""
     unread = set()
@@ -84,18 +86,18 @@ def _read(
         except ApiError as error:
             if error.code is not ErrorCode.SECURITY_DISABLED:
                 reason = f"the login needs {right}" if error.code in DENIALS else plain_error(error.code, error.message)
-                if on_refusal is None or name not in (_ACLS, _QUOTAS):
+                if on_refusal is None or name not in (ACLS, QUOTAS):
                     warn(f"the {name} are left out: {reason}")
                 else:
-                    on_refusal(f"the {name}: {reason}")
+                    on_refusal(name, reason)
         unread.add(name)
         return {}
 
     found = Declaration(
         topics,
         section("users", "Describe on the cluster", lambda: _users(site)),
-        section(_ACLS, "Describe on the cluster", lambda: _by_principal(list_acls(site.ask))),
-        section(_QUOTAS, "DescribeConfigs on the cluster", lambda: _quotas(site, warn)),
+        section(ACLS, "Describe on the cluster", lambda: _by_principal(list_acls(site.ask))),
+        section(QUOTAS, "DescribeConfigs on the cluster", lambda: _quotas(site, warn)),
         section("configs of groups", "DescribeConfigs on the cluster", lambda: _groups(site, warn)),
     )
     return found, unread
@@ -191,8 +193,9 @@ def _with_values(found: dict[K, dict[str, V]]) -> dict[K, dict[str, V]]:
 
 def _groups(site: Site, warn: Callable[[str], None]) -> dict[str, dict[str, str]]:
     findings = Findings()
-    described = read_configs(site, "group", sorted(filter(None, configured_groups(site.client))), findings)
-    for problem in findings.problems:
-        if problem != NO_GROUP_CONFIGS:
-            warn(f"configs are left out: {problem}")
+    names = sorted(filter(None, configured_groups(site.client)))
+    described = read_configs(site, "group", names, findings)
+    if problems := [each for each in findings.problems if each != NO_GROUP_CONFIGS]:
+        others = f", and {counted(len(problems) - 1, 'other group')} too" if problems[1:] else ""
+        warn(f"the configs of groups are left out: {problems[0]}{others}")
     return _with_values({name: overrides("group", each) for name, each in described.items()})

@@ -54,6 +54,12 @@ class Rollout:
     def drifts(self) -> list[Drift]:
         return [drift for edit in self.edits for drift in edit.drifts]
 
+    def check(self, *, probes_registry: bool = True) -> None:
+        """Have the cluster check each change, and add its `objections`. Raises OSError and RegistryError."""
+        for edits in _batches([each for each in self.edits if probes_registry or each.phase > Phase.SCHEMAS]):
+            results = zip(edits, type(edits[0]).check(self.site, edits), strict=True)
+            self.objections += [(edit, objection) for edit, objection in results if objection is not None]
+
     def problems(self, config_keys: Collection[str] = (), *, with_denials: bool = True) -> list[str]:
         """All that prevents the changes. A mistyped config gets the closest of `config_keys` as a suggestion."""
         counted = [(edit, each) for edit, each in self.objections if with_denials or not each.is_denial]
@@ -137,10 +143,7 @@ def prepare(site: Site, declaration: Declaration, *, probes_registry: bool = Tru
     while True:
         findings = Findings()
         rollout = Rollout(site, declaration, compare(site, declaration, findings), findings)
-        checked = [each for each in rollout.edits if probes_registry or each.phase > Phase.SCHEMAS]
-        for edits in _batches(checked):
-            results = zip(edits, type(edits[0]).check(site, edits), strict=True)
-            rollout.objections += [(edit, objection) for edit, objection in results if objection is not None]
+        rollout.check(probes_registry=probes_registry)
         deadline = deadline or clock.monotonic_ms() + _PATIENCE_MS
         if not any(each.may_pass for _, each in rollout.objections) or clock.monotonic_ms() >= deadline:
             return rollout

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from typing import NamedTuple
 
 from odradek.client.admin.permissions import DESCRIBE, authorized_operations
@@ -11,11 +11,12 @@ from odradek.client.groups.bookkeeping import is_bookkeeping
 from odradek.client.groups.share_offsets import progress_of, set_start_offsets, start_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.client.group_offsets import Place, commit_offsets, fetch_offsets
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.list_groups import ListGroupsRequest
+from odradek.network.protocol.messages.list_groups import ListedGroup, ListGroupsRequest
 
-FAILURES = (ApiError, OSError, CommandError)
+FAILURES = (ApiError, OSError, CommandError, UnsupportedVersion)
 UNDESCRIBED = "the positions of groups that this login may not describe, if there are any"
 _TIMEOUT_MS = 15_000
 _OFFSETS = "__consumer_offsets"
@@ -30,18 +31,21 @@ Positions = dict[Place, tuple[int, str]]
 """The offsets of a group, each with the metadata that was committed beside it."""
 
 
-def list_groups(client: ClusterClient) -> tuple[set[Group], list[str]]:
+def list_groups(client: ClusterClient) -> tuple[dict[Group, ListedGroup], list[str]]:
     """Return the groups that the brokers list, and what may be missing. Raises ApiError and OSError."""
-    groups: set[Group] = set()
+    groups: dict[Group, ListedGroup] = {}
     lacks = []
     if not authorized_operations(client, [])[0] & 1 << DESCRIBE:
         lacks.append(UNDESCRIBED)
-    for broker in client.brokers():
+    metadata = client.metadata([_OFFSETS])
+    if any(each.leader < 0 for each in metadata.topics[_OFFSETS].partitions.values()):
+        lacks.append(f"some groups, because a partition of {_OFFSETS} has no leader")
+    for broker in metadata.brokers:
         try:
             listed = client.call_broker(broker, ListGroupsRequest(), _TIMEOUT_MS)
             if listed.error_code:
                 raise ApiError(ErrorCode.of(listed.error_code))
-            groups |= {Group(each.group_id, each.protocol_type == "share") for each in listed.groups}
+            groups |= {Group(each.group_id, each.protocol_type == "share"): each for each in listed.groups}
         except FAILURES as error:
             lacks.append(f"the groups of broker {broker}: {error}")
     return groups, lacks
@@ -53,15 +57,30 @@ def read_groups(client: ClusterClient, known: Iterable[Group] = ()) -> tuple[dic
     The ``known`` groups are asked for by name, because no broker lists a group whose coordinator is down.
     """
     groups, lacks = list_groups(client)
-    if any(each.leader < 0 for each in client.metadata([_OFFSETS]).topics[_OFFSETS].partitions.values()):
-        lacks.append(f"some groups, because a partition of {_OFFSETS} has no leader")
-    found = {}
-    for group in sorted(groups.union(known)):
+    found, unread = read_positions(client, {*groups, *known})
+    return found, lacks + unread
+
+
+def read_positions(client: ClusterClient, groups: Iterable[Group]) -> tuple[dict[Group, Positions], list[str]]:
+    """Return the positions of those groups that can be read, and what cannot."""
+    found, lacks = {}, []
+    for group in sorted(groups):
         try:
             found[group] = positions_of(client, group)
         except FAILURES as error:
             lacks.append(f"the current positions of group {group.name}: {reason_of(error)}")
     return found, lacks
+
+
+def within(groups: Mapping[Group, Positions], topics: Container[str]) -> dict[Group, Positions]:
+    """Return the positions in these topics, for the groups that have any."""
+    found = {group: {at: each for at, each in own.items() if at[0] in topics} for group, own in groups.items()}
+    return {group: own for group, own in found.items() if own}
+
+
+def positions_text(positions: Positions) -> str:
+    """Name each partition with its offset."""
+    return ", ".join(f"{topic}-{number} at {at}" for (topic, number), (at, _) in sorted(positions.items()))
 
 
 def reason_of(error: Exception) -> str:

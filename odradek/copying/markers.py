@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from odradek.client.groups.bookkeeping import PREFIX, is_marker
-from odradek.copying.groups import FAILURES, Group, list_groups, reason_of, set_positions
+from odradek.copying.groups import FAILURES, Group, reason_of, set_positions
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.group_offsets import fetch_offsets
 from odradek.network.protocol.errors import ApiError
@@ -41,16 +41,18 @@ class WriteMarker(NamedTuple):
         return json.dumps(fields)
 
 
-def read_write_markers(source: ClusterClient, topic_ids: Mapping[str, bytes]) -> tuple[list[WriteMarker], list[str]]:
-    """Return the markers of these topics, and what cannot be read. Raises ApiError and OSError.
+def read_write_markers(
+    source: ClusterClient, groups: Iterable[Group], topic_ids: Mapping[str, bytes], *, stable: bool = False
+) -> tuple[list[WriteMarker], list[str]]:
+    """Return the markers of these topics among the groups, and what cannot be read.
 
-    Call it before reading the ends of the copy, so that no marker tells of records that the copy lacks.
+    Call it before reading the ends of the copy, so that no marker tells of records that the copy lacks. With `stable`,
+    a marker that a transaction is about to change cannot be read.
     """
-    groups, lacks = list_groups(source)
-    found = []
+    found, lacks = [], []
     for group in sorted(each.name for each in groups if each.name.startswith(PREFIX) and not each.is_share):
         try:
-            found += _markers_in(source, group, topic_ids)
+            found += _markers_in(source, group, topic_ids, stable)
         except FAILURES as error:
             lacks.append(f"the markers of Spark's write {group}: {reason_of(error)}")
     return [each for each in found if each.names(topic_ids[each.topic])], lacks
@@ -70,7 +72,7 @@ def commit_write_markers(
     refused = []
     for group, wanted in sorted(by_group.items()):
         try:
-            held = _markers_in(target, group, topic_ids)
+            held = _markers_in(target, group, topic_ids, stable=True)
             reached = {each.topic: each.offset for each in held if each.names(topic_ids[each.topic])}
             later = [each for each in wanted if each.offset > reached.get(each.topic, -1)]
             if offsets := {(each.topic, 0): (each.offset, each.text_for(topic_ids[each.topic])) for each in later}:
@@ -80,10 +82,10 @@ def commit_write_markers(
     return refused
 
 
-def _markers_in(client: ClusterClient, group: str, topics: Mapping[str, bytes]) -> list[WriteMarker]:
-    """Return a group's markers of these topics. Raises ApiError while a transaction is about to change one."""
+def _markers_in(client: ClusterClient, group: str, topics: Mapping[str, bytes], stable: bool) -> list[WriteMarker]:
+    """Return a group's markers of these topics. Raises ApiError."""
     found = []
-    for (topic, _), each in fetch_offsets(client, group, stable=True, timeout_ms=_TIMEOUT_MS).items():
+    for (topic, _), each in fetch_offsets(client, group, stable=stable, timeout_ms=_TIMEOUT_MS).items():
         if topic in topics and each.error:
             raise ApiError(each.error)
         if topic in topics and is_marker(each.metadata):

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from odradek.client.admin.configs import TOPIC_RESOURCE, alter_configs, describe_configs
-from odradek.client.admin.topics import BROKER_DEFAULT
+from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, alter_configs, describe_configs
+from odradek.cluster_file.translation import translated
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
@@ -19,7 +19,9 @@ KAFKAS_WEEK = (RETENTION_MS, "604800000")
 """The default retention. Since nobody has chosen it, it does not shorten that of a mirror or a restored archive."""
 LIMITS = (RETENTION_MS, RETENTION_BYTES, SIZE_LIMIT, TOMBSTONE_MS, "min.compaction.lag.ms")
 """The higher one of these is, the more a topic holds."""
-_OF_THE_CONTENT = {POLICY, TIMESTAMP_TYPE, *LIMITS}
+DECIDING = (POLICY, *LIMITS)
+"""These decide which records a topic keeps, so a copy cannot go without one."""
+_OF_THE_CONTENT = {TIMESTAMP_TYPE, *DECIDING}
 _OF_THE_CLUSTER = (
     "leader.replication.throttled.",
     "follower.replication.throttled.",
@@ -29,6 +31,7 @@ _OF_THE_CLUSTER = (
 _OF_TIERING = ("remote.", "local.retention.")
 _OF_THE_TOPIC = 1  # the source of a config
 _TIMEOUT_MS = 60_000
+_TOPICS_PER_REQUEST = 250
 
 
 class TopicSettings(NamedTuple):
@@ -52,6 +55,24 @@ class TopicSettings(NamedTuple):
     def in_effect(self) -> dict[str, str]:
         return self.inherited | self.own
 
+    @property
+    def is_compacted(self) -> bool:
+        return "compact" in self.in_effect.get(POLICY, "")
+
+    def retention(self, name: str) -> int | None:
+        """The value of `retention.ms` or `retention.bytes`, or None if that deletes nothing."""
+        settings = self.in_effect
+        value = int(settings.get(name, UNLIMITED))
+        return value if value >= 0 and "delete" in settings.get(POLICY, "delete") else None
+
+    def translated(self) -> TopicSettings:
+        """Return the settings that mean the same here as these do on another broker than Odradek."""
+        before = self.in_effect
+        found = translated(before)
+        own = {name: it for name, it in found.items() if name in self.own or name not in before or it != before[name]}
+        inherited = {name: it for name, it in found.items() if name not in own}
+        return TopicSettings(own, inherited)
+
     def to_set(self, present: Mapping[str, str]) -> dict[str, str]:
         """What a topic with the `present` settings in effect must be given to behave like this one."""
         return {name: value for name, value in self.inherited.items() if present.get(name) != value} | self.own
@@ -73,7 +94,9 @@ class Extent(NamedTuple):
 def read_settings(client: ClusterClient, topics: Iterable[str]) -> tuple[dict[str, TopicSettings], dict[str, ApiError]]:
     """Return the settings of the topics, and the errors of those that the brokers refuse. Raises OSError."""
     found, refused = {}, {}
-    for result in describe_configs(client, TOPIC_RESOURCE, sorted(topics)):
+    names = sorted(topics)
+    parts = (names[first : first + _TOPICS_PER_REQUEST] for first in range(0, len(names), _TOPICS_PER_REQUEST))
+    for result in (each for part in parts for each in describe_configs(client, TOPIC_RESOURCE, part)):
         name, code = result.resource_name, ErrorCode.of(result.error_code)
         if code:
             refused[name] = ApiError(code, f"configs of {name}: {result.error_message or code.name}")
@@ -90,12 +113,22 @@ def settings_of(client: ClusterClient, topic: str) -> TopicSettings:
     return found[topic]
 
 
-def default_settings(client: ClusterClient, topic: str) -> dict[str, str]:
+class Defaults(NamedTuple):
+    """What a new topic would inherit."""
+
+    settings: dict[str, str]
+    counts_from_arrival: bool = False
+    """Whether nobody has set a retention. On Odradek, the built-in one counts from the arrival of a record."""
+
+
+def default_settings(client: ClusterClient, topic: str) -> Defaults:
     """Return what a new topic of this name would inherit; nothing if it exists, or if the login may not know."""
-    trial = CreatableTopic(name=topic, num_partitions=1, replication_factor=BROKER_DEFAULT)
+    trial = CreatableTopic(name=topic, num_partitions=1, replication_factor=1)
     request = CreateTopicsRequest(topics=[trial], timeout_ms=_TIMEOUT_MS, validate_only=True)
     (result,) = client.call_controller(request).topics
-    return TopicSettings.of(result.configs or ()).inherited
+    configs = result.configs or ()
+    is_built_in = any(each.name == RETENTION_MS and each.config_source == DEFAULT_CONFIG for each in configs)
+    return Defaults(TopicSettings.of(configs).inherited, is_built_in)
 
 
 def portable(settings: Mapping[str, str], *, is_tiered: bool = False) -> dict[str, str]:

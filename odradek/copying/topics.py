@@ -7,6 +7,7 @@ from collections.abc import Mapping
 
 from odradek.client.admin.configs import TOPIC_RESOURCE, alter_configs
 from odradek.client.admin.topics import BROKER_DEFAULT, REGISTRY_TOPICS, add_partitions, create_topic
+from odradek.cluster_file.translation import is_vendor_topic
 from odradek.copying.settings import (
     KAFKAS_WEEK,
     LIMITS,
@@ -25,8 +26,8 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.reporting.plurals import counted
 
 _TIMEOUT_MS = 60_000
-_UNFLAGGED = ("__remote_log_metadata", *REGISTRY_TOPICS)
-"""Internal topics that brokers list like any other."""
+_OF_THE_BROKERS = ("__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata")
+_INTERNAL = frozenset({*_OF_THE_BROKERS, "__remote_log_metadata", *REGISTRY_TOPICS})
 # What belongs to one cluster, as MirrorMaker 2 leaves it out (KIP-545); the time of records stays as it is written.
 _NOT_MIRRORED = frozenset(
     {
@@ -46,9 +47,9 @@ class TopicMismatchError(Exception):
     """The target's topic can't take the source's records as they are."""
 
 
-def internal_topics(topics: Mapping[str, TopicMetadata]) -> set[str]:
-    """Return the topics that belong to their cluster or its registry, and are never copied as records."""
-    return {name for name, each in topics.items() if each.internal or name in _UNFLAGGED}
+def is_internal(name: str) -> bool:
+    """Return whether a topic belongs to its cluster, its vendor or its registry, and is never copied as records."""
+    return name in _INTERNAL or is_vendor_topic(name)
 
 
 def replica_count(topic: TopicMetadata) -> int:
@@ -75,7 +76,7 @@ def bring_topics(
         wanted, mirrored = len(here.topics[name].partitions), _mirrored(settings[name])
         known = there.topics.get(copy)
         if known is None or known.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            configs = _for_new_copy(mirrored, default_settings(target, copy))
+            configs = _for_new_copy(mirrored, default_settings(target, copy).settings)
             done += create_copy(target, copy, wanted, replication_factor, configs)
             continue
         _check(known.error, None, copy)

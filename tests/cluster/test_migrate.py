@@ -193,7 +193,7 @@ def test_a_source_in_use_keeps_the_topics_closed(move, monkeypatch, use):
             "is committing offsets": lambda: commit(move.old, topic, topic, 2),
             "has members that have not committed": lambda: stack.enter_context(member(move.old, topic, topic)),
         }[use]
-        monkeypatch.setattr("odradek.copying.migration.moving.pause", lambda *_: meanwhile())
+        monkeypatch.setattr("odradek.copying.migration.finishing.pause", lambda *_: meanwhile())
         refused = move.run("--topic", topic, "--finish")
     assert (refused.code, f"{topic} {use}" in refused.err, move.is_open(topic)) == (1, True, False)
 
@@ -229,7 +229,7 @@ def test_retention_that_passes_only_a_last_marker_overtakes_nothing(move, monkey
     producer.commit_transaction(TIMEOUT_S)
     wire.wait_for_end(move.old.brokers[0], topic, 12)
     with monkeypatch.context() as patch:
-        patch.setattr("odradek.cli.migrate.pause", Mock(side_effect=KeyboardInterrupt))
+        patch.setattr("odradek.copying.migration.standby.pause", Mock(side_effect=KeyboardInterrupt))
         move.ok("--topic", topic, *(() if is_followed else ("--once",)))
     assert move.end(topic) == 11
     assert run("delete-records", f"{topic}:0:12", "-b", move.old.bootstrap).code == 0

@@ -75,7 +75,7 @@ THREADS = {
     "network/server/socket_server.py": 1,
     "broker/monitoring/http/server.py": 1,
     "log/recovery/log_dir_loading.py": 1,
-    "odradek/cli/backup.py": 1,  # a store's calls block, and many files are under way
+    "odradek/cli/copying/places.py": 1,  # a store's calls block, and many files are under way
     "odradek/registry/server.py": 1,  # the blocking client's calls, off the event loop
     "odradek/cluster/waiting.py": 1,  # the same for a user's event loop
     "odradek/registry/formats/pool.py": 1,  # the same for the calls on helper processes
@@ -99,7 +99,7 @@ SOURCES = {
     # Where processes begin: from here on it is handed in.
     "broker/server/broker_server.py": 1,
     "odradek/cli/records/consuming/epoch_members.py": 1,  # the member id
-    "odradek/cli/backup.py": 1,
+    "odradek/cli/copying/backup.py": 1,
     "odradek/registry/server.py": 1,
     "odradek/cli/records/sender.py": 1,  # the first partition for records without a key
     "odradek/cli/remote/command.py": 1,  # the names of restored segments

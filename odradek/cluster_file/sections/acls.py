@@ -74,7 +74,7 @@ def compare_acls(
             findings.notes.append(f"the host {rule.host} of an ACL is no IP address, so no client will match it")
         elif "/" not in rule.host and (in_full := java_host(rule.host)) != rule.host:
             findings.notes.append(f"no client will match the host {rule.host} of an ACL; write {in_full}")
-        yield AclAddition(Phase.NEW_ACLS, (_drift(rule, None, "", risk),), rule)
+        yield AclAddition(Phase.NEW_ACLS, (acl_drift(rule, None, "", risk),), rule)
     if not site.adds_only:
         surplus = {rule for rule in present - wanted if rule.principal in declaration.acls}
         yield from _removals(site, present | wanted, surplus, findings)
@@ -95,7 +95,9 @@ def _removals(site: Site, all_rules: set[AclRule], surplus: set[AclRule], findin
         is_allow = rule.permission == ALLOW
         risk = "the principal loses this right" if is_allow else "it lets in whom it has denied"
         phase = Phase.OWN_ACLS if rule.principal in logins else Phase.OLD_ALLOWS if is_allow else Phase.OLD_DENIES
-        yield AclRemoval(phase, (_drift(rule, "", None, risk if _is_guarded(rule, guarded) else risk + _LAST),), rule)
+        yield AclRemoval(
+            phase, (acl_drift(rule, "", None, risk if _is_guarded(rule, guarded) else risk + _LAST),), rule
+        )
 
 
 def _possible_logins(site: Site, rules: set[AclRule]) -> set[str]:
@@ -131,7 +133,8 @@ def _is_guarded(rule: AclRule, guarded: set[tuple[str, str, str]]) -> bool:
     return any((kind, PREFIXED, name[:end]) in guarded for end in range(1, len(name) + 1))
 
 
-def _drift(rule: AclRule, before: str | None, after: str | None, risk: str) -> Drift:
+def acl_drift(rule: AclRule, before: str | None, after: str | None, risk: str) -> Drift:
+    """Describe a change of an ACL. `before` and `after` are None where it is absent, and empty otherwise."""
     resource = "the cluster" if rule.resource == "cluster" else f"{rule.resource} {rule.name}"
     prefixed = "* (prefixed)" if rule.pattern == PREFIXED else ""
     host = "" if rule.host == "*" else f" from {rule.host}"

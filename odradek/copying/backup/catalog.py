@@ -9,13 +9,15 @@ from __future__ import annotations
 import json
 import re
 import threading
-from collections.abc import Collection, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field, replace
+from datetime import UTC, datetime
 from itertools import islice
 
 from odradek.client.errors import CommandError
-from odradek.copying.backup.runs import RECORDS, SavedRun
+from odradek.copying.backup.runs import RECORDS, SavedRun, SavedTopic
+from odradek.copying.selection import Selection
 from odradek.log.records.batch import Buffer
 from odradek.log.records.checksum import crc32c
 from odradek.log.remote.store.interface import Conflict, Damaged, NotFound, Store, StoreError
@@ -23,7 +25,8 @@ from odradek.platform.chance import Chance
 from odradek.timer.clock import Clock, pause
 from odradek.timer.worker import Worker
 
-FORMAT = 1
+FORMAT = 2
+"""Format 1 lacks only fields that have defaults."""
 CATALOG = "backup.json"
 _BEAT_MS = 1_500
 """How often a writer shows that it is alive."""
@@ -48,10 +51,38 @@ class RunEntry:
     """The topics that the run lacks, with the reasons."""
     lacks: list[str] = field(default_factory=list)
     """What else could not be read."""
+    selected: list[str] | None = None
+    """The entries of `--topic`, or None if the selection was not recorded."""
+    excluded: list[str] = field(default_factory=list)
+    is_restored: bool = False
+    """Whether its cluster was restored from the runs of another."""
+    losses: dict[str, int] = field(default_factory=dict)
+    """The topics that have lost records which this run has, each with the time at which `--keep` found that."""
+    only: list[str] | None = None
+    """The topics that are left, once `--keep` has deleted the rest of the run."""
 
     @property
     def is_whole(self) -> bool:
-        return not self.failures and not self.lacks
+        return not self.failures and not self.lacks and self.only is None
+
+    @property
+    def selection(self) -> Selection | None:
+        return None if self.selected is None else Selection(frozenset(self.selected), frozenset(self.excluded))
+
+    @property
+    def time(self) -> str:
+        return time_text(self.created_ms)
+
+    @property
+    def missing(self) -> list[str]:
+        """All that keeps it from being whole."""
+        topics = [f"topic {name}: {reason}" for name, reason in sorted(self.failures.items())]
+        return topics + self.lacks + ["its other topics, which --keep has deleted"] * (self.only is not None)
+
+
+def time_text(time_ms: int) -> str:
+    """Return a time as ISO 8601, in whole seconds."""
+    return datetime.fromtimestamp(time_ms // 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 @dataclass(frozen=True)
@@ -77,22 +108,12 @@ class Catalog:
         raise CommandError(f"the backup has no run {number}; `odradek backup list` shows its runs")
 
 
-def outdated_runs(runs: Collection[RunEntry], cluster_id: str, keep: int) -> list[int]:
-    """The numbers of a cluster's runs before the last `keep` whole ones.
-
-    The runs of other clusters stay, so that an empty replacement cannot push out the runs of the cluster that was lost.
-    """
-    own = [each for each in runs if each.cluster_id == cluster_id]
-    whole = sorted(each.number for each in own if each.is_whole)
-    return [each.number for each in own if each.number < whole[-keep]] if len(whole) >= keep else []
-
-
 def read_catalog(store: Store) -> tuple[Catalog, str]:
     """The catalog and its version. Raises `NotFound`, and `Damaged` also for a later format."""
     data, version = store.get(CATALOG)
     try:
         fields = json.loads(data)
-        if (number := fields.pop("format")) != FORMAT:
+        if (number := fields.pop("format")) not in range(1, FORMAT + 1):
             raise Damaged(
                 f"the backup in {store} has format {number}, and this release reads {FORMAT}; upgrade Odradek"
             )
@@ -104,8 +125,19 @@ def read_catalog(store: Store) -> tuple[Catalog, str]:
 
 
 def read_run(store: Store, entry: RunEntry) -> SavedRun:
-    """Raises `StoreError`."""
-    return _read(store, _run_key(entry.number), entry.checksum)
+    """The topics that are left of a run, with all else that it has. Raises `StoreError`."""
+    run = _read(store, _run_key(entry.number), entry.checksum)
+    return run if entry.only is None else replace(run, topics={name: run.topics[name] for name in entry.only})
+
+
+def readable_runs(store: Store, entries: Iterable[RunEntry]) -> Iterator[tuple[RunEntry, SavedRun]]:
+    """Yield these runs, except those whose descriptions are lost. Raises `StoreError` if the store does not work."""
+    for entry in entries:
+        try:
+            run = read_run(store, entry)
+        except (NotFound, Damaged):
+            continue
+        yield entry, run
 
 
 def check_object(store: Store, key: str, data: Buffer, checksum: int) -> None:
@@ -165,11 +197,17 @@ class CatalogWriter:
         with self._lock:
             self._write(replace(self.catalog, beat=""))
 
-    def latest(self) -> SavedRun:
-        """What this run goes on from."""
+    def latest(self, names: Iterable[str]) -> SavedRun:
+        """What a run of these topics goes on from: an interrupted run, or else the last of each selection."""
+        found, wanted = dict[str, SavedTopic](), set(names)
         if (unfinished := self.catalog.unfinished) is not None:
-            return _read(self._store, _unfinished_key(*unfinished), unfinished[1])
-        return read_run(self._store, self.catalog.runs[-1]) if self.catalog.runs else SavedRun()
+            with suppress(NotFound, Damaged):
+                found = _read(self._store, _unfinished_key(*unfinished), unfinished[1]).topics
+        last = {each.selection: each for each in self.catalog.runs if each.only is None}.values()
+        entries = sorted(last, key=lambda each: -each.number)
+        for _, run in readable_runs(self._store, (each for each in entries if not wanted <= found.keys())):
+            found = run.topics | found
+        return SavedRun({name: found[name] for name in wanted & found.keys()})
 
     def save_progress(self, run: SavedRun) -> None:
         """Let a later run go on from these files."""
@@ -179,24 +217,30 @@ class CatalogWriter:
             self._store.put(_unfinished_key(*unfinished), data)
             self._change(replace(self.catalog, unfinished=unfinished))
 
-    def commit(self, run: SavedRun, entry: RunEntry) -> None:
-        """Make the run visible. The progress stays only if topics have failed, which go on from it."""
+    def commit(self, run: SavedRun, entry: RunEntry) -> RunEntry:
+        """Store the run, read it back, and list it. The progress stays only for topics that have failed."""
         self._store.put(_run_key(self.number), data := run.to_bytes())
-        runs = (*self.catalog.runs, replace(entry, checksum=crc32c(data)))
+        entry = replace(entry, checksum=crc32c(data))
+        try:
+            read_run(self._store, entry).declaration()
+        except CommandError as error:
+            entry = replace(entry, lacks=[*entry.lacks, f"a description that can be restored: {error}"])
+        runs = (*self.catalog.runs, entry)
         self._change(replace(self.catalog, runs=runs, unfinished=self.catalog.unfinished if entry.failures else None))
+        return entry
 
-    def delete_runs(self, numbers: Collection[int]) -> None:
-        """Delete these runs, and all objects that no other needs. Call it only after a `commit` without failures.
+    def keep_only(self, runs: Sequence[RunEntry]) -> None:
+        """List only these runs, and delete all objects that none needs. Call it only after a `commit` without failures.
 
         A later writer needs only what the catalog has listed since, and objects with its own number.
         """
-        self._change(
-            replace(self.catalog, runs=tuple(each for each in self.catalog.runs if each.number not in numbers))
-        )
-        needed: set[str] = set()
-        for entry in self.catalog.runs:
-            needed.add(_run_key(entry.number))
-            needed.update(file.key(partition) for partition, file in read_run(self._store, entry).files())
+        self._change(replace(self.catalog, runs=tuple(runs)))
+        needed = {_run_key(entry.number) for entry in runs}
+        for entry in runs:
+            try:
+                needed.update(file.key(partition) for partition, file in read_run(self._store, entry).files())
+            except (NotFound, Damaged):  # its files are unknown, and can still be read by hand
+                return
         unneeded = (
             key
             for prefix in (_RUNS, _UNFINISHED, RECORDS)

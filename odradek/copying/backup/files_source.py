@@ -28,13 +28,14 @@ class FilesSource:
         self._topics = topics
 
     def describe(self, names: Collection[str]) -> list[SourceTopic | TopicFailure]:
-        return list(map(self.topic, names))
+        return list(map(self._topic, names))
 
-    def topic(self, name: str) -> SourceTopic:
+    def _topic(self, name: str) -> SourceTopic:
         saved = self._topics[name]
         starts, ends = [each.start for each in saved.partitions], [each.end for each in saved.partitions]
-        retaken_ms = max(each.began_ms for each in saved.partitions) if saved.is_compacted else 0
-        return SourceTopic(name, saved.topic_id, starts, ends, saved.is_compacted, retaken_ms=retaken_ms)
+        is_compacted = saved.settings.is_compacted
+        retaken_ms = max(each.began_ms for each in saved.partitions) if is_compacted else 0
+        return SourceTopic(name, saved.topic_id, starts, ends, is_compacted, retaken_ms=retaken_ms)
 
     def read(
         self, ranges: Mapping[TopicPartition, range], dropped: Collection[str], *, is_probe: bool = False

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Executor, Future
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import count
 
+from odradek.copying.backup.files_source import FilesSource
 from odradek.copying.backup.runs import RecordFile, SavedPartition, SavedTopic
+from odradek.copying.copier.reading_back import keys_in
 from odradek.copying.copier.rewriting import mark_of
-from odradek.copying.copier.sides import BatchMark, Piece, SourceTopic, Tail, TopicFailure
+from odradek.copying.copier.sides import BatchMark, Piece, Source, SourceTopic, Staleness, Tail, TopicFailure
+from odradek.log.errors import LogError
 from odradek.log.records.batch import HEADER_SIZE, MAX_INT32, RecordBatch
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.old_formats import iter_entries
@@ -61,10 +64,12 @@ class FilesTarget:
         self._next: dict[TopicPartition, _NextFile] = {}
         self._uploads: deque[tuple[Future[None], int]] = deque()
         self._collected = self._uploading = 0
+        self._compacted: set[str] = set()
         self._saved_ms = clock.monotonic_ms()
         self.added_bytes = 0
 
     def prepare(self, topics: Sequence[SourceTopic]) -> dict[str, Sequence[Tail] | TopicFailure]:
+        self._compacted |= {topic.name for topic in topics if topic.is_compacted}
         for topic in topics:
             saved = self._topics.get(topic.name)
             if saved is None or saved.topic_id != topic.topic_id or len(saved.partitions) > len(topic.ends):
@@ -72,10 +77,20 @@ class FilesTarget:
             saved.partitions += [self._fresh() for _ in topic.ends[len(saved.partitions) :]]
         return {topic.name: list(map(_tail_of, self._topics[topic.name].partitions)) for topic in topics}
 
-    def discard(self, topic: SourceTopic, partitions: Collection[int]) -> None:
-        self._folders.pop(topic.name, None)
-        for number in partitions:
-            self._topics[topic.name].partitions[number] = self._fresh()
+    def discard(self, topic: SourceTopic, partitions: Mapping[int, Staleness]) -> None:
+        for number, staleness in partitions.items():
+            self.forget(TopicPartition(topic.name, number))
+            if staleness.is_rewritten:
+                self._topics[topic.name].partitions[number].rewritten_ms = self._clock.wall_ms()
+
+    def forget(self, partition: TopicPartition) -> None:
+        """Let a partition begin afresh. Call it only while nothing of it is under way."""
+        self._folders.pop(partition.topic, None)
+        fresh = replace(self._fresh(), rewritten_ms=self._saved(partition).rewritten_ms)
+        self._topics[partition.topic].partitions[partition.partition] = fresh
+
+    def as_source(self) -> Source:
+        return FilesSource(self._store, self._executor, self._topics)
 
     def move_starts(self, starts: Mapping[TopicPartition, int]) -> list[TopicFailure]:
         for partition, start in starts.items():
@@ -86,6 +101,9 @@ class FilesTarget:
 
     def write(self, pieces: Sequence[Piece]) -> list[TopicFailure]:
         for piece in pieces:
+            saved = self._saved(piece.partition)
+            if saved.tombstone_ms is None and piece.partition.topic in self._compacted and _has_tombstone(piece):
+                saved.tombstone_ms = self._clock.wall_ms()
             if piece.last is not None and piece.end - piece.first <= MAX_INT32:
                 self._collect(piece.partition, memoryview(piece.data), piece.last)
             else:
@@ -151,6 +169,13 @@ class FilesTarget:
             upload, size = self._uploads.popleft()
             upload.result()
             self._uploading -= size
+
+
+def _has_tombstone(piece: Piece) -> bool:
+    try:
+        return not all(has_value for _, _, has_value in keys_in(piece.data))
+    except LogError:  # what cannot be expanded may have one
+        return True
 
 
 def _tail_of(saved: SavedPartition) -> Tail:

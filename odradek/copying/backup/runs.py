@@ -7,13 +7,17 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from odradek.cluster_file.model import Declaration
+from odradek.cluster_file.reading import parse_text
 from odradek.copying.copier.sides import BatchMark
 from odradek.copying.groups import Group, Positions
+from odradek.copying.inventory.model import KAFKA4, TopicState
 from odradek.copying.markers import WriteMarker
-from odradek.copying.settings import POLICY, Extent, TopicSettings
+from odradek.copying.settings import TopicSettings
 from odradek.copying.subjects import Subjects
 from odradek.log.files.names import LOG_SUFFIX
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.origin_tags import ORIGINAL, Ancestor
 
 RECORDS = "records/"
 
@@ -44,6 +48,19 @@ class SavedPartition:
     start: int = 0
     end: int = 0
     files: list[RecordFile] = field(default_factory=list)
+    rewritten_ms: int = 0
+    """When a run last found that the source had lost or replaced copied records."""
+    tombstone_ms: int | None = None
+    """When the first tombstone in the files was copied, if the topic is compacted."""
+
+    @property
+    def size(self) -> int:
+        return sum(file.size for file in self.files)
+
+    @property
+    def timestamps(self) -> list[int]:
+        """Those that the description has: of each file's first and last batch."""
+        return [each for file in self.files for each in (file.first_ms, file.last.max_timestamp) if each >= 0]
 
 
 @dataclass(slots=True)
@@ -52,23 +69,30 @@ class SavedTopic:
     partitions: list[SavedPartition] = field(default_factory=list)
     replication_factor: int = 1
     settings: TopicSettings = field(default_factory=lambda: TopicSettings({}, {}))
-
-    @property
-    def is_compacted(self) -> bool:
-        return "compact" in self.settings.in_effect.get(POLICY, "")
+    history: tuple[Ancestor, ...] = ()
+    """That of its origin, if it is a copy itself."""
+    is_filling: bool = False
+    """Whether a restore or a move was filling it."""
 
     @property
     def size(self) -> int:
-        return sum(file.size for each in self.partitions for file in each.files)
+        return sum(each.size for each in self.partitions)
 
-    def extent(self, now_ms: int) -> Extent | None:
-        """None without records. Retention begins at a log's front, so the first batches decide its age."""
-        held = [each.files for each in self.partitions if each.files]
-        if not held:
-            return None
-        oldest_ms = min((file.first_ms for files in held for file in files if file.first_ms >= 0), default=now_ms)
-        sizes = [[file.size for file in files] for files in held]
-        return Extent(oldest_ms, max(map(max, sizes)), max(map(sum, sizes)))
+    def state(self) -> TopicState:
+        """Return it as a topic of an inventory."""
+        starts, ends = tuple(each.start for each in self.partitions), tuple(each.end for each in self.partitions)
+        times = [time for each in self.partitions for time in each.timestamps]
+        return TopicState(
+            self.topic_id,
+            starts,
+            ends,
+            ends,
+            self.replication_factor,
+            ORIGINAL._replace(earlier=self.history),
+            self.settings,
+            {number: each.size for number, each in enumerate(self.partitions)},
+            range(min(times), max(times) + 1) if times else range(0),
+        )
 
 
 @dataclass(slots=True)
@@ -82,6 +106,16 @@ class SavedRun:
     markers: list[WriteMarker] = field(default_factory=list)
     subjects: Subjects | None = None
     """None if no registry was read."""
+    features: list[str] = field(default_factory=list)
+    """Those that the groups use."""
+    unread: dict[str, str] = field(default_factory=dict)
+    """See `Inventory.unread_sections`."""
+    ended_ms: int = 0
+    """When the last log start was read."""
+
+    def declaration(self) -> Declaration:
+        """Parse the export. Raises CommandError."""
+        return parse_text(self.cluster, "the run's export")
 
     def files(self) -> Iterator[tuple[TopicPartition, RecordFile]]:
         for name, topic in self.topics.items():
@@ -100,12 +134,15 @@ class SavedRun:
             "groups": groups,
             "markers": self.markers,
             "subjects": self.subjects and self.subjects.to_json(),
+            "features": self.features,
+            "unread": self.unread,
+            "ended_ms": self.ended_ms,
         }
         return json.dumps(document, separators=(",", ":")).encode()
 
     @classmethod
     def from_bytes(cls, data: bytes) -> SavedRun:
-        """The caller has verified the checksum."""
+        """The caller has verified the checksum. Format 1 has no fields after `subjects`."""
         document = json.loads(data)
         groups = {
             Group(each["name"], each["is_share"]): {
@@ -119,6 +156,9 @@ class SavedRun:
             groups,
             [WriteMarker(*row) for row in document["markers"]],
             document["subjects"] and Subjects.from_json(document["subjects"]),
+            document.get("features", [KAFKA4] * any(each.is_share for each in groups)),
+            document.get("unread", {}),
+            document.get("ended_ms", 0),
         )
 
 
@@ -128,6 +168,8 @@ def _topic_json(topic: SavedTopic) -> dict[str, object]:
         "replication_factor": topic.replication_factor,
         "settings": topic.settings._asdict(),
         "partitions": [{name: getattr(each, name) for name in each.__slots__} for each in topic.partitions],
+        "history": [[each.topic_id.hex(), each.ends] for each in topic.history],
+        "is_filling": topic.is_filling,
     }
 
 
@@ -139,4 +181,10 @@ def _topic_of(stored: Mapping[str, Any]) -> SavedTopic:
         for each in stored["partitions"]
     ]
     settings = TopicSettings(**stored["settings"])
-    return SavedTopic(bytes.fromhex(stored["id"]), partitions, stored["replication_factor"], settings)
+    if "history" not in stored:  # format 1 has the source's own spelling, and does not tell of tombstones
+        settings = settings.translated()
+        for each in partitions if settings.is_compacted else ():
+            each.tombstone_ms = each.began_ms
+    history = tuple(Ancestor(bytes.fromhex(topic_id), tuple(ends)) for topic_id, ends in stored.get("history", ()))
+    topic_id, is_filling = bytes.fromhex(stored["id"]), stored.get("is_filling", False)
+    return SavedTopic(topic_id, partitions, stored["replication_factor"], settings, history, is_filling)

@@ -7,27 +7,26 @@ from itertools import islice
 from typing import cast
 
 from odradek.client.admin.configs import TOPIC_RESOURCE, describe_configs
-from odradek.client.admin.open_transactions import name_holders
-from odradek.client.admin.topics import TOPIC_PATIENCE_MS, described_topics
+from odradek.client.admin.topics import described_topics
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.fetcher import BY_NAME_VERSION, Fetcher, FetchSettings, request_for
-from odradek.client.offsets import EARLIEST, LATEST, Offsets, find_offsets, maybe_remote
-from odradek.client.routing import Failure, is_retriable
+from odradek.client.offsets import maybe_remote
 from odradek.cluster_file.translation import translated
 from odradek.copying.copier.anchors import Anchors, batches_at
 from odradek.copying.copier.rewriting import committed, mark_of
 from odradek.copying.copier.sides import BatchMark, Committed, SourceTopic, Tail, TopicFailure
+from odradek.copying.offsets import HIGH_WATERMARK, STABLE_END, START, failure_text, offsets_at
 from odradek.log.errors import LogError
 from odradek.log.records.batch import Buffer, RecordBatch
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.clock import pause
 
-_READ_UNCOMMITTED, _READ_COMMITTED = 0, 1
+_READ_COMMITTED = 1
 _LANES = 2
 """A broker reads for one request while the response to the other is rewritten."""
 _IN_FLIGHT_BYTES = 24 << 20
@@ -47,7 +46,7 @@ class ClusterSource:
         self._described: dict[str, SourceTopic] = {}
         self._epochs: dict[TopicPartition, tuple[int, int]] = {}
         """Where the last read of a partition has ended, and the leader epoch of the batch before that."""
-        self._anchors = Anchors(client, lambda asked: _offsets(client, asked, EARLIEST, _READ_COMMITTED).found)
+        self._anchors = Anchors(client, lambda asked: offsets_at(client, asked, START).found)
 
     def describe(self, names: Collection[str]) -> list[SourceTopic | TopicFailure]:
         client = self._client
@@ -56,10 +55,10 @@ class ClusterSource:
             name: describe(each.error, None) for name, each in topics.items() if each.error and not each.partitions
         }
         partitions = [TopicPartition(name, number) for name, each in topics.items() for number in each.partitions]
-        starts = _offsets(client, partitions, EARLIEST, _READ_COMMITTED)
-        ends = _offsets(client, starts.found, LATEST, _READ_COMMITTED)
+        starts = offsets_at(client, partitions, START)
+        ends = offsets_at(client, starts.found, STABLE_END)
         for partition, failure in (starts.failures | ends.failures).items():
-            failures.setdefault(partition.topic, f"{partition}: {_reason(failure)}")
+            failures.setdefault(partition.topic, failure_text(partition, failure))
         without_ids = {name for name, each in topics.items() if each.topic_id == ZERO_UUID}
         failures |= dict(self._anchors.confirm(without_ids - failures.keys()))
         present = [name for name in topics if name not in failures]
@@ -92,18 +91,6 @@ class ClusterSource:
         topic_ids = {name: each.topic_id for name, each in self._described.items()}
         epochs = {} if is_probe else self._epochs
         return _Reading(self._client, settings, topic_ids, epochs, self._anchors).results(ranges, dropped)
-
-    def open_transactions(self) -> list[str]:
-        """A sentence for each transaction that has kept a partition at its end since `describe`."""
-        ends = {
-            TopicPartition(name, number): end
-            for name, topic in self._described.items()
-            for number, end in enumerate(topic.ends)
-        }
-        written = _offsets(self._client, ends, LATEST, _READ_UNCOMMITTED, is_patient=False).found
-        ahead = [partition for partition, end in written.items() if end > ends[partition]]
-        stable = _offsets(self._client, ahead, LATEST, _READ_COMMITTED, is_patient=False).found
-        return name_holders(self._client, {each: end for each, end in stable.items() if end == ends[each]})
 
     def _tombstone_lifetimes(self, names: list[str]) -> dict[str, int | None]:
         """None for a topic that is not compacted. One whose configs are denied may lose its tombstones at once."""
@@ -232,10 +219,10 @@ class _Reading:
 
 def tails(client: ClusterClient, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, Tail]:
     """How far these partitions of a cluster have got. Raises CommandError if one cannot be read."""
-    starts = _offsets(client, partitions, EARLIEST, _READ_UNCOMMITTED)
-    ends = _offsets(client, starts.found, LATEST, _READ_UNCOMMITTED)
+    starts = offsets_at(client, partitions, START)
+    ends = offsets_at(client, starts.found, HIGH_WATERMARK)
     for partition, failure in (starts.failures | ends.failures).items():
-        raise CommandError(f"{partition}: {_reason(failure)}")
+        raise CommandError(failure_text(partition, failure))
     marks: dict[TopicPartition, BatchMark] = {}
     before = {each: end for each, end in ends.found.items() if end > starts.found[each]}
     while before:  # back to the last batch with records
@@ -250,28 +237,3 @@ def tails(client: ClusterClient, partitions: Iterable[TopicPartition]) -> dict[T
             if not mark.record_count and starts.found[each] < mark.base_offset < before[each]
         }
     return {each: Tail(starts.found[each], end, marks.get(each)) for each, end in ends.found.items()}
-
-
-def _offsets(
-    client: ClusterClient, partitions: Iterable[TopicPartition], mark: int, isolation: int, *, is_patient: bool = True
-) -> Offsets:
-    """Waits for as long as a failover takes, unless the partition does not exist."""
-
-    def should_retry(failure: Failure, retries: int, elapsed_ms: int) -> bool:
-        is_unknown = isinstance(failure, ApiError) and failure.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-        patience_ms = TOPIC_PATIENCE_MS if is_unknown else client.failover_timeout_ms
-        return is_patient and is_retriable(failure) and elapsed_ms < patience_ms
-
-    return find_offsets(
-        client,
-        client.clock,
-        dict.fromkeys(partitions, mark),
-        isolation,
-        should_retry=should_retry,
-        topics=client.known_topics(),
-        longest_timeout_ms=client.request_timeout_ms,
-    )
-
-
-def _reason(failure: Failure) -> str:
-    return describe(failure.code, None) if isinstance(failure, ApiError) else str(failure)

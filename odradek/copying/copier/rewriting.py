@@ -42,7 +42,7 @@ def committed(
 ) -> tuple[Committed, int]:
     """The committed records at the wanted offsets, and the leader epoch of the batch before the next position.
 
-    Only a batch of an old format, or one that begins below the range, is expanded. Raises `LogError`.
+    Only a batch of an old format, or one that reaches beyond the range, is expanded. Raises `LogError`.
     """
     data, position, stop = bytearray(), wanted.start, wanted.stop
     base_offset, end, last_at, is_cleaned, epoch = -1, -1, -1, False, NO_LEADER_EPOCH
@@ -65,7 +65,8 @@ def committed(
         if isinstance(stored, RecordBatch):
             epoch = stored.partition_leader_epoch
         if is_visible:
-            batch = stored if isinstance(stored, RecordBatch) and first >= position else _rebuilt(stored, position)
+            is_whole = position <= first and following <= stop
+            batch = stored if isinstance(stored, RecordBatch) and is_whole else _rebuilt(stored, range(position, stop))
             if batch is None or not batch.record_count:
                 is_cleaned = is_cleaned or batch is None or batch.has_producer_id
             else:
@@ -74,10 +75,10 @@ def committed(
                     base_offset = batch.base_offset
                 elif batch.base_offset > end:
                     data += gap_batch(end, batch.base_offset)
-                last_at, end = len(data), following
+                last_at, end = len(data), batch.next_offset
                 data += _plain_header(batch)
                 data += batch.payload
-        position = following
+        position = min(following, stop)
         if end == position:
             aborts_from = 0 if open_ids else waiting[0][0] if waiting else stop
             if bounds := _ordinary_batches(view, at, range(position, stop), aborts_from):
@@ -138,14 +139,14 @@ def _plain_header(batch: RecordBatch) -> bytes:
     )
 
 
-def _rebuilt(batch: RecordBatch | LegacyBatch, start: int) -> RecordBatch | None:
-    """The batch in magic 2, without its records below `start`. None if that leaves none."""
+def _rebuilt(batch: RecordBatch | LegacyBatch, wanted: range) -> RecordBatch | None:
+    """The batch in magic 2, with only its records at the wanted offsets. None if that leaves none."""
     builder = BatchBuilder(
-        base_offset=max(start, batch.base_offset),
+        base_offset=max(wanted.start, batch.base_offset),
         codec=batch.codec,
         log_append_time=batch.max_timestamp if batch.timestamp_type == LOG_APPEND_TIME else None,
     )
     for record in iter_records(batch, STORED_DECOMPRESSION_LIMIT):
-        if record.offset >= start:
+        if record.offset in wanted:
             builder.append(max(record.timestamp, NO_TIMESTAMP), record.key, record.value, record.headers, record.offset)
-    return RecordBatch(builder.build(batch.last_offset)) if builder.count else None
+    return RecordBatch(builder.build(min(batch.last_offset, wanted.stop - 1))) if builder.count else None

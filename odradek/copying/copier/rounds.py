@@ -10,15 +10,30 @@ from contextlib import closing as closed
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from odradek.copying.copier.sides import BatchMark, Committed, Piece, Source, SourceTopic, Tail, Target, TopicFailure
+from odradek.copying.copier.reading_back import has_deleted_keys, is_same_batch, last_batches
+from odradek.copying.copier.sides import (
+    BatchMark,
+    Committed,
+    Piece,
+    Source,
+    SourceTopic,
+    Staleness,
+    Tail,
+    Target,
+    TopicFailure,
+)
+from odradek.copying.offsets import partitions_of
 from odradek.log.records.stored_checks import gap_batch
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.clock import Clock
 from odradek.timer.throttler import Throttler
 
 _PASSES = 4
 """How often a round looks at a topic whose start moves past the copier, or that has to be taken afresh."""
 _CURE = "delete the topic on the target to copy it afresh"
+_MISSED = Staleness("may have lost a tombstone to compaction since it was last copied")
+_TOO_FAST = "the source deletes its records or tombstones faster than they are copied; raise its retention"
 
 
 class CopyProgress(NamedTuple):
@@ -41,14 +56,12 @@ class _Cursor:
     complete_ms: int
     missed_below: int
     """The source's end when a round found records in the copy. It may have missed tombstones below that."""
+    unwatched_below: int
+    """The source's end when this copier took up the copy. Tombstones below that may have had a shorter life."""
 
     @property
     def is_empty(self) -> bool:
         return self.start == self.end
-
-    @property
-    def ends_with_gap(self) -> bool:
-        return not self.is_empty and (self.last is None or self.last.end < self.end)
 
 
 class Copier:
@@ -76,10 +89,12 @@ class Copier:
         self._on_progress = on_progress
         self._warn = warn
         self._cursors: dict[TopicPartition, _Cursor] = {}
-        self._stale: dict[str, dict[int, str]] = {}
+        self._stale: dict[str, dict[int, Staleness]] = {}
         """By topic, the partitions that are to be taken afresh, and why."""
         self._dropped: set[str] = set()
         """The topics that have failed or are stale."""
+        self._doubted: set[TopicPartition] = set()
+        """The partitions whose keys are to be compared with the source's."""
         self._copied_bytes = self._read_offsets = 0
         self.topics: dict[str, SourceTopic] = {}
         self.failures: dict[str, str] = {}
@@ -88,6 +103,12 @@ class Copier:
     def ends(self) -> dict[TopicPartition, int]:
         """The target's ends. They are durable between rounds."""
         return {partition: cursor.end for partition, cursor in self._cursors.items()}
+
+    @property
+    def positions(self) -> dict[TopicPartition, int]:
+        """The offsets below which the target has all committed records of the source. They are durable between
+        rounds, and another thread may read them at any time."""
+        return {partition: cursor.position for partition, cursor in self._cursors.copy().items()}
 
     def checked_ends(self, name: str) -> tuple[int, ...]:
         """Return a topic's `Origin.checked_ends`. They are valid between rounds."""
@@ -101,8 +122,13 @@ class Copier:
     def select(self, names: Collection[str]) -> None:
         """Copy these topics from the next round on, and no others."""
         self._names = sorted(names)
+        self.failures = {name: reason for name, reason in self.failures.items() if name in names}
         for name in self.topics.keys() - set(names):
             self._forget(name)
+
+    def retry(self) -> None:
+        """Take up the failed topics again in the next round."""
+        self.failures.clear()
 
     def fail(self, failures: Iterable[TopicFailure]) -> None:
         """Stop copying these topics."""
@@ -120,7 +146,7 @@ class Copier:
     def catch_up(self, closing: bool = False) -> None:
         """Run one round. With `closing`, the target also gets the offsets after the last records, such as markers'.
 
-        Without it they wait for the next records, because no empty batch may follow another.
+        Without it they wait for the next records, so that few empty batches are written.
         """
         names: Collection[str] = self._names
         began_ms, earlier = self._clock.wall_ms(), {each for each, it in self._cursors.items() if not it.is_empty}
@@ -133,12 +159,13 @@ class Copier:
             if closing:
                 self._close_gaps()
             self.fail(self._target.flush())
+            self._compare_keys()
             names = {*self._stale, *(each.topic for each in self._unread(names))}
             if not names:
                 for cursor in self._cursors.values():
                     cursor.complete_ms = began_ms
                 return
-        self.fail([TopicFailure(name, "the source deletes its records faster than they are copied") for name in names])
+        self.fail([TopicFailure(name, _TOO_FAST) for name in names])
 
     def _align(self, names: Sequence[str]) -> None:
         """Describe the topics, and make sure that the source continues each partition of the target."""
@@ -176,11 +203,13 @@ class Copier:
         for partition, cursor, start, end in self._partitions(names):
             reached = max(cursor.position, cursor.checked_end)
             if end < reached:
-                self._break(partition, f"was truncated at the source: it ends at {end}, and the copy at {reached}")
+                problem = f"was truncated at the source: it ends at {end}, and the copy at {reached}"
+                self._break(partition, Staleness(problem, is_rewritten=True))
+            elif start < cursor.start and self.topics[partition.topic].topic_id == ZERO_UUID:
+                self._break(partition, Staleness("begins earlier at the source than before", is_rewritten=True))
             elif start > reached and not cursor.is_empty:
-                self._break(
-                    partition, f"lost the offsets {reached} to {start - 1} at the source before they were copied"
-                )
+                problem = f"lost the offsets {reached} to {start - 1} at the source before they were copied"
+                self._break(partition, Staleness(problem))
 
     def _compare(self, partitions: Iterable[TopicPartition]) -> None:
         """Check that the source still has the last batch of each, unless it has deleted those offsets."""
@@ -192,35 +221,48 @@ class Copier:
             and (mark := self._cursors[each].last)
             and mark.base_offset >= self.topics[each.topic].starts[each.partition]
         }
-        found: dict[TopicPartition, BatchMark | None] = {}
         ranges = {each: range(mark.base_offset, mark.end) for each, mark in marks.items()}
-        with closed(self._source.read(ranges, self.failures, is_probe=True)) as reads:
-            for results in reads:
-                for each in self._without_failures(results):
-                    found[each.partition] = each.last or found.get(each.partition)
+        found, failures = last_batches(self._source, ranges)
+        self.fail(failures)
         for partition, mark in found.items():
-            if (topic := self.topics.get(partition.topic)) and not _is_same(marks[partition], mark, topic.is_compacted):
-                offset = marks[partition].base_offset
-                self._break(partition, f"has other records at offset {offset} at the source than in the copy")
+            topic = self.topics.get(partition.topic)
+            if topic and not is_same_batch(marks[partition], mark, topic.is_compacted):
+                problem = f"has other records at offset {marks[partition].base_offset} at the source than in the copy"
+                self._break(partition, Staleness(problem, is_rewritten=True))
 
-    def _break(self, partition: TopicPartition, problem: str) -> None:
+    def _compare_keys(self) -> None:
+        """Find out whether the doubted partitions have missed a tombstone."""
+        doubted, self._doubted = self._doubted, set()
+        for partition in sorted(doubted):
+            if (cursor := self._cursors.get(partition)) and partition.topic not in self._stale:
+                copied = range(cursor.start, cursor.end)
+                verdict = has_deleted_keys(self._source, self._target.as_source(), partition, copied)
+                if verdict or (verdict is None and (self._target.keeps_earlier_copies or self._is_late(partition))):
+                    for each in doubted:  # all at once, or each would cost a pass
+                        if each.topic == partition.topic:
+                            self._outdate(each, _MISSED)
+
+    def _break(self, partition: TopicPartition, staleness: Staleness) -> None:
         """The source does not continue the copy."""
         if self._target.keeps_earlier_copies:
-            self._outdate(partition, problem)
+            topic = self.topics[partition.topic]
+            is_another = staleness.is_rewritten and topic.topic_id == ZERO_UUID  # it may have been created again
+            for each in partitions_of(topic.name, len(topic.ends)) if is_another else [partition]:
+                self._outdate(each, staleness)
         else:
-            self.fail([TopicFailure(partition.topic, f"{partition} {problem}; {_CURE}")])
+            self.fail([TopicFailure(partition.topic, f"{partition} {staleness.problem}; {_CURE}")])
 
-    def _outdate(self, partition: TopicPartition, problem: str) -> None:
-        self._stale.setdefault(partition.topic, {})[partition.partition] = problem
+    def _outdate(self, partition: TopicPartition, staleness: Staleness) -> None:
+        self._stale.setdefault(partition.topic, {})[partition.partition] = staleness
         self._dropped.add(partition.topic)
 
     def _start_afresh(self) -> None:
         stale, self._stale, self._dropped = self._stale, {}, set(self.failures)
-        for name, problems in stale.items():
-            first, *others = sorted(problems)
+        for name, partitions in stale.items():
+            first, *others = sorted(partitions)
             more = f", as are {len(others)} more of its topic" if others else ""
-            self._warn(f"{name}-{first} {problems[first]}; it is copied afresh{more}")
-            self._target.discard(self.topics[name], problems)
+            self._warn(f"{name}-{first} {partitions[first].problem}; it is copied afresh{more}")
+            self._target.discard(self.topics[name], partitions)
         self._prepare([self.topics[name] for name in stale])
 
     def _move_starts(self, names: Collection[str]) -> None:
@@ -255,35 +297,49 @@ class Copier:
         partition, cursor = found.partition, self._cursors[found.partition]
         if partition.topic in self._dropped:
             return None
-        if found.is_cleaned and self._may_miss_tombstones(partition):
-            for each, other, _, _ in self._partitions([partition.topic]):
-                if other.position < other.missed_below:  # all at once, or each would cost a pass
-                    self._outdate(each, "may have lost a tombstone to compaction since it was last copied")
+        if found.is_cleaned and not cursor.is_empty and not self._trusts_tombstones(partition):
             return None
         self._read_offsets += found.position - cursor.position
         cursor.position = found.position
         if found.last is None:
             return None
-        if found.base_offset > cursor.end and not cursor.ends_with_gap:
+        if found.base_offset > cursor.end:
             found.data[:0] = gap_batch(cursor.end, found.base_offset)
         piece = Piece(partition, cursor.end, found.last.end, found.data, found.last)
         cursor.end, cursor.last = piece.end, found.last
         return piece
 
-    def _may_miss_tombstones(self, partition: TopicPartition) -> bool:
+    def _trusts_tombstones(self, partition: TopicPartition) -> bool:
+        """Decide about a copy whose source is compacted where it is read on. False if it is to be taken afresh.
+
+        | The copy's earlier records are from | The tombstones are older than their lifetime | They are not |
+        |---|---|---|
+        | An earlier round | Afresh | Trusted |
+        | An earlier copier, when the lifetime may have been shorter | Afresh | The keys are compared |
+        | This round | The keys are compared | Trusted |
+        """
         cursor, topic = self._cursors[partition], self.topics[partition.topic]
-        is_late = topic.tombstone_ms is not None and self._clock.wall_ms() - cursor.complete_ms >= topic.tombstone_ms
-        return cursor.position < cursor.missed_below and (is_late or cursor.complete_ms < topic.retaken_ms)
+        is_late = self._is_late(partition)
+        if cursor.position < cursor.missed_below and (is_late or cursor.complete_ms < topic.retaken_ms):
+            for each, other, _, _ in self._partitions([partition.topic]):
+                if other.position < other.missed_below:  # all at once, or each would cost a pass
+                    self._outdate(each, _MISSED)
+            return False
+        if is_late or (topic.tombstone_ms is not None and cursor.position < cursor.unwatched_below):
+            self._doubted.add(partition)
+        return True
+
+    def _is_late(self, partition: TopicPartition) -> bool:
+        """Whether a tombstone's lifetime has passed since the copy lacked nothing."""
+        lifetime_ms = self.topics[partition.topic].tombstone_ms
+        return lifetime_ms is not None and self._clock.wall_ms() - self._cursors[partition].complete_ms >= lifetime_ms
 
     def _close_gaps(self) -> None:
         pieces = []
         for partition, cursor, _, end in self._partitions(self.topics):
             if cursor.end < end <= cursor.position and partition.topic not in self._dropped:
-                if cursor.ends_with_gap:
-                    self._outdate(partition, "has grown without committed records since its copy was closed")
-                else:
-                    pieces.append(Piece(partition, cursor.end, end, bytearray(gap_batch(cursor.end, end))))
-                    cursor.end = end
+                pieces.append(Piece(partition, cursor.end, end, bytearray(gap_batch(cursor.end, end))))
+                cursor.end = end
         if pieces:
             self.fail(self._target.write(pieces))
 
@@ -304,15 +360,5 @@ class Copier:
 
 
 def _cursor_at(tail: Tail, source_end: int) -> _Cursor:
-    missed_below = source_end if tail.start < tail.end else 0
-    return _Cursor(tail.start, tail.end, tail.end, tail.last, tail.checked_end, tail.complete_ms, missed_below)
-
-
-def _is_same(copied: BatchMark, original: BatchMark | None, is_compacted: bool) -> bool:
-    """Whether the batches are equal, but for what a cleaner may have done to either."""
-    if not is_compacted:
-        return copied == original
-    if original is None:
-        return True
-    is_thinned = copied.record_count != original.record_count
-    return copied[:2] == original[:2] and (is_thinned or copied.max_timestamp == original.max_timestamp)
+    below = source_end if tail.start < tail.end else 0
+    return _Cursor(tail.start, tail.end, tail.end, tail.last, tail.checked_end, tail.complete_ms, below, below)

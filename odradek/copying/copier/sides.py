@@ -33,8 +33,8 @@ class SourceTopic(NamedTuple):
 class Piece(NamedTuple):
     """The offsets of a partition from `first` up to `end`, as whole batches of magic 2 that name their own offsets.
 
-    The batches have no producer id and no leader epoch. An empty batch stands for each gap before a batch with records.
-    Where that would put two empty ones side by side, as in a gap above 2^31, the offsets have no batch at all.
+    The batches have no producer id and no leader epoch. An empty batch stands for each gap, or for the last 2^31 of its
+    offsets.
     """
 
     partition: TopicPartition
@@ -62,7 +62,7 @@ class Tail(NamedTuple):
     start: int = 0
     end: int = 0
     last: BatchMark | None = None
-    """The last batch with records. If it ends before `end`, an empty batch follows it."""
+    """The last batch with records. If it ends before `end`, empty batches or markers follow it."""
     complete_ms: int = 0
     """A time at which the copy lacked nothing of the source, or had not begun. An earlier time is always safe."""
     checked_end: int = 0
@@ -81,6 +81,14 @@ class Committed(NamedTuple):
     """None if there are no records."""
     is_cleaned: bool = False
     """Whether compaction may have removed records from what was read."""
+
+
+class Staleness(NamedTuple):
+    """Why a partition has to be taken afresh."""
+
+    problem: str
+    is_rewritten: bool = False
+    """Whether the source has lost or replaced records that were copied."""
 
 
 class Source(Protocol):
@@ -111,8 +119,11 @@ class Target(Protocol):
         A topic fails if it has other records, or is the copy of another topic id.
         """
 
-    def discard(self, topic: SourceTopic, partitions: Collection[int]) -> None:
+    def discard(self, topic: SourceTopic, partitions: Mapping[int, Staleness]) -> None:
         """Forget at least these partitions' records. `prepare` is called next."""
+
+    def as_source(self) -> Source:
+        """What has been flushed, for reading it back."""
 
     def move_starts(self, starts: Mapping[TopicPartition, int]) -> list[TopicFailure]:
         """Delete the records below these offsets. A partition that holds nothing then also ends there."""

@@ -1,4 +1,4 @@
-"""A migration: it copies in rounds while the applications run, and opens the copies once they have left the source.
+"""A migration: it surveys both clusters, copies in rounds while the applications run, and brings the positions.
 
 All its state is in the target, so the same command goes on after any interruption, and one that follows the source
 leaves the topics that another has opened.
@@ -6,118 +6,100 @@ leaves the topics that another has opened.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Collection, Mapping
+from dataclasses import replace
 
-from odradek.client.admin.origins import Origin, require_filling, write_origins
-from odradek.client.admin.topics import described_topics
-from odradek.client.cures import describe
-from odradek.client.errors import CommandError
-from odradek.client.groups.offsets import end_offsets
-from odradek.copying.copier.cluster_source import ClusterSource, tails
-from odradek.copying.copier.rounds import Copier, CopyProgress
-from odradek.copying.copier.sides import TopicFailure
-from odradek.copying.groups import Group, read_groups
-from odradek.copying.markers import commit_write_markers, read_write_markers
-from odradek.copying.migration.definitions import Definitions
-from odradek.copying.migration.positions import PositionFollower, spanning_groups, within
-from odradek.copying.migration.quiet import SourceState, signs_of_use
-from odradek.copying.migration.topics import MigrationTarget, TopicChoice, copies_on
-from odradek.copying.topics import internal_topics
+from odradek.client.admin.origins import Origin, read_origins
+from odradek.copying.copier.cluster_source import ClusterSource
+from odradek.copying.copier.marks import note_progress
+from odradek.copying.groups import Group, Positions, read_positions, within
+from odradek.copying.inventory.model import Inventory
+from odradek.copying.inventory.plan import Plan, Standing
+from odradek.copying.inventory.positions import compare_positions
+from odradek.copying.inventory.reading import as_source, read_progress, with_definitions
+from odradek.copying.migration.allowances import with_allowances
+from odradek.copying.migration.reclaiming import reclaim, unrelated
+from odradek.copying.offsets import partitions_of
+from odradek.copying.results import behind, copy_results, holders
+from odradek.copying.selection import Selection
+from odradek.copying.subjects import read_subjects
+from odradek.copying.topics import is_internal
+from odradek.copying.transfer import Transfer
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.cluster_metadata import TopicMetadata
-from odradek.timer.clock import pause
-
-_NAMED_REASONS = 10
+from odradek.schemas.registry.admin import RegistryAdmin
 
 
 class Migration:
     """The move of some topics. Its methods raise CommandError, ApiError, OSError and RegistryError.
 
-    Each chosen topic is in one of `moving`, `opened` and `failures`.
+    One thread may use the copier, through `copy_records` and `note_progress`, while another calls the other methods.
     """
 
     def __init__(
         self,
-        definitions: Definitions,
-        choice: TopicChoice,
-        on_change: Callable[[str], None],
-        replication_factor: int | None = None,
-        bytes_per_second: int = 0,
+        source: ClusterClient,
+        registry: RegistryAdmin | None,
+        selection: Selection,
+        transfer: Transfer,
+        *,
+        without_schemas: bool = False,
+        follows: bool = False,
     ) -> None:
-        """Change nothing yet. `on_change` is told of each new ACL, quota or schema.
-
-        Raises CommandError if the target cannot take a copy.
-        """
-        self._source, self._target = source, target = definitions.source, definitions.target
-        self._definitions = definitions
-        self._choice = choice
-        self._on_change = on_change
-        self.on_progress: Callable[[CopyProgress], None] = lambda progress: None
-        self._records = ClusterSource(source)
-        self._copies = MigrationTarget(source, target, replication_factor, definitions.warn)
-        self._copier = Copier(
-            self._records,
-            self._copies,
-            target.clock,
-            (),
-            bytes_per_second=bytes_per_second,
-            on_progress=lambda progress: self.on_progress(progress),
-            warn=definitions.warn,
-        )
-        self._positions = PositionFollower(target, definitions.warn)
-        self._groups: set[Group] = set()
-        self._listed: dict[str, TopicMetadata] = {}
-        self._chosen: set[str] = set()
+        """Change nothing yet. `registry` is the source's. A migration that `follows` runs unattended."""
+        self.source, self.selection, self.transfer = source, selection, transfer
+        self._registry = registry
+        self._knows_of_schemas = without_schemas or registry is not None
+        self._follows = follows
+        self.copier = transfer.copier(ClusterSource(source), ())
+        self._groups: Collection[Group] = ()
         self._progress: dict[str, Origin] = {}
         """As of the last round that has ended."""
-        self.opened: set[str] = set()
 
-    @property
-    def failures(self) -> dict[str, str]:
-        """The topics that cannot be moved, with the reasons."""
-        return {name: reason for name, reason in self._copier.failures.items() if name not in self.opened}
+    def read_source(self, patience_ms: int | None = None, *, is_at_rest: bool = False) -> Inventory:
+        """Read the source's positions and offsets; see `read_progress`."""
+        found = read_progress(self.source, self.selection, self._groups, patience_ms=patience_ms, is_at_rest=is_at_rest)
+        self._groups = within(found.groups, found.topics).keys() | (self._groups if found.unread_groups else ())
+        return found
 
-    @property
-    def moving(self) -> set[str]:
-        return self._chosen - self.opened - self._copier.failures.keys()
+    def survey(self, progress: Inventory | None = None) -> Plan:
+        """Read the rest of the source and all of the target, and return the checked plan."""
+        source, transfer = self.source, self.transfer
+        wanted = with_definitions(progress or self.read_source(), source, transfer.audience.warn)
+        wanted = as_source(wanted, source, self.selection, has_registry=self._knows_of_schemas)
+        wanted = replace(wanted, subjects=read_subjects(self._registry) if self._registry else None)
+        present = transfer.read_target(wanted, self.selection)
+        if self._follows:  # once the target serves, its groups' rights and its quotas are no longer the source's
+            is_serving = any(
+                it.origin.is_open and it.origin.ends for name, it in present.topics.items() if name in wanted.names
+            )
+            transfer.terms = replace(transfer.terms, is_partial=self.selection.is_partial or is_serving)
+        plan = transfer.plan(wanted := with_allowances(source, wanted, present, transfer.terms), present)
+        if failures := unrelated(source, transfer.client, plan):
+            transfer.fail(failures)
+            plan = transfer.plan(wanted, present)
+        plan.notes += _about_the_selection(plan, self.selection)
+        return plan
 
-    def choose(self) -> None:
-        """Take up the source's new topics, and leave those whose copies have been opened."""
-        source = self._source
-        self._listed = described_topics(source, source.clock, None, source.failover_timeout_ms)
-        self._chosen |= self._choice.among(self._listed)
-        for name, origin in copies_on(self._target, self._chosen - self.opened).items():
-            # The copy of an earlier topic of this name is a failure, which the copier reports.
-            if not origin.is_filling and (name not in self._listed or self._listed[name].topic_id == origin.topic_id):
-                self.opened.add(name)
-        self._copier.select(self._chosen - self.opened)
+    def take_up(self, plan: Plan, wait_ms: int) -> Plan:
+        """Have the plan confirmed, and make the admitted topics ready for records. Returns the plan that is left.
 
-    def spanning_groups(self) -> list[str]:
-        """Return a sentence for each group that reads both chosen topics and others that are still at the source."""
-        others = self._listed.keys() - self._chosen - internal_topics(self._listed)
-        staying = others - {name for name, origin in copies_on(self._target, others).items() if not origin.is_filling}
-        return spanning_groups(read_groups(self._source)[0], self.moving, staying) if staying else []
+        `wait_ms` limits the wait for the transactions in a topic that is reclaimed.
+        """
+        if plan.topics_that_are(Standing.CLOSED, Standing.OPEN, Standing.DIVERGED):
+            plan = reclaim(self.transfer, plan, self.survey, wait_ms)
+        self.transfer.confirm(plan)
+        return self.transfer.prepare(plan)
 
-    def begin(self) -> None:
-        """Copy all that the source has now. ACLs and schemas come first, so that no record is read without them."""
-        self.bring_definitions()
-        self.copy_records()
-
-    def bring_definitions(self) -> None:
-        """Bring the ACLs, quotas and schemas, and the settings of the topics that have a copy."""
-        for line in self._definitions.bring(self.moving):
-            self._on_change(line)
-        self._copier.fail(self._copies.follow_settings(self._copier.topics))
-
-    def copy_records(self) -> None:
-        """Copy the committed records that the source has now."""
-        began_ms = self._target.clock.wall_ms()
-        self._copier.catch_up()
+    def copy_records(self, names: Collection[str], *, closing: bool = False) -> None:
+        """Copy the committed records that these topics have now."""
+        copier, began_ms = self.copier, self.source.clock.wall_ms()
+        copier.select(names)
+        copier.catch_up(closing)
         self._progress = {
             name: Origin(topic.topic_id, None, began_ms, checked_ends)
-            for name, topic in self._copier.topics.items()
-            if (checked_ends := self._copier.checked_ends(name)) or topic.is_compacted
+            for name, topic in copier.topics.items()
+            if (checked_ends := copier.checked_ends(name)) or topic.is_compacted
         }
 
     def note_progress(self) -> None:
@@ -125,103 +107,93 @@ class Migration:
 
         It then neither takes a compacted topic afresh without need, nor takes a deleted marker for a lost record.
         """
-        topics = self._copier.topics
-        stored = copies_on(self._target, self._progress.keys() & topics.keys())
-        self._copies.note_progress(
-            {
-                name: self._progress[name]
-                for name, origin in stored.items()
-                if topics[name].is_compacted or origin.checked_ends != self._progress[name].checked_ends
-            }
+        stored, topics = read_origins(self.transfer.client, self._progress), self.copier.topics
+        changed = {
+            name: self._progress[name]
+            for name, origin in stored.items()
+            if name in topics
+            and (topics[name].is_compacted or origin.checked_ends != self._progress[name].checked_ends)
+        }
+        note_progress(self.transfer.client, changed)
+
+    def compare_positions(self, plan: Plan, progress: Inventory, ends: Mapping[TopicPartition, int]) -> Plan:
+        """Return what the target's groups lack of the positions in `progress`, up to the `ends` of the copies."""
+        present = replace(read_progress(self.transfer.client, self.selection), features=plan.present.features)
+        topics = {
+            name: replace(topic, ends=tuple(ends[each] for each in partitions_of(name, len(topic.ends))))
+            for name, topic in progress.topics.items()
+            if (name, len(topic.ends) - 1) in ends and name in present.topics and present.topics[name].origin.is_filling
+        }
+        standings = dict.fromkeys(topics.keys() & plan.admitted, Standing.FILLING)
+        compare_positions(
+            found := Plan(replace(progress, topics=topics), present, self.transfer.current_terms(), standings)
         )
+        return found
 
-    def bring_positions(self) -> list[str]:
-        """Bring the positions of the groups, as far as the records are copied. Returns what the target refuses."""
-        groups, lacks = read_groups(self._source, self._groups)
-        for each in lacks:
-            self._definitions.warn(f"cannot read {each}")
-        self.choose()  # afterwards, so that no position is committed in a topic that has long been open
-        wanted = within(groups, self._copier.topics)
-        self._groups = set(wanted)
-        return self._positions.follow(wanted, self._copier.ends)
+    def bring_positions(self, plan: Plan) -> list[str]:
+        """Carry out a result of `compare_positions`, whose results are copied. Returns what the target refuses."""
+        for note in plan.notes:
+            self.transfer.audience.warn(note)
+        return self.transfer.bring_positions(self._still_current(plan)) + self.transfer.bring_markers(plan)
 
-    def lags(self) -> dict[str, int]:
-        """Return by topic how many offsets the source has gained since the last round began, or holds back."""
-        topics = self._copier.topics
-        lags = dict.fromkeys(topics, 0)
-        for (name, number), end in end_offsets(self._source, self._copier.ends).items():
-            lags[name] += max(0, end - topics[name].ends[number])
+    def _still_current(self, plan: Plan) -> dict[Group, Positions]:
+        """Leave out the positions that could undo those of a `--finish`, if the source has others by now."""
+        names = {name for changes in plan.positions.values() for name, _ in changes}
+        closed = {name for name, origin in read_origins(self.source, names).items() if origin.is_closed}
+        kept = {}
+        for group, changes in plan.positions.items():
+            held = plan.present.groups.get(group, {})
+            doubtful = {at for at, new in changes.items() if at[0] in closed or held.get(at, new)[0] > new[0]}
+            current = read_positions(self.source, [group])[0].get(group, {}) if doubtful else {}
+            outdated = {at for at in doubtful if current.get(at) != plan.wanted.groups[group][at]}
+            if left := {at: new for at, new in changes.items() if at not in outdated}:
+                kept[group] = left
+        return kept
+
+    def copy_once(self, plan: Plan, wait_ms: int) -> list[str]:
+        """Copy what the source had in the plan, with its positions. Returns why positions were not brought."""
+        self.copy_records(plan.admitted)
+        self.note_progress()
+        copier, audience, wanted = self.copier, self.transfer.audience, plan.wanted
+        if not (self.compare_positions(plan, wanted, copier.ends).positions or wanted.markers):
+            for sentence in holders(self.source, behind(wanted, copier.positions)):
+                audience.warn(sentence)
+            return []
+        held = copy_results(self.source, copier, wanted, wait_ms, audience.note)
+        held += [f"topic {name} is behind" for name in stalled(plan, copier.failures)]
+        if held:
+            return [f"the groups keep their earlier positions, since {'; '.join(held)}"]
+        return self.bring_positions(self.compare_positions(plan, wanted, copier.ends))
+
+    def lags(self, progress: Inventory, names: Collection[str]) -> dict[str, int]:
+        """Return by topic how many of the offsets in `progress` the copier has not read."""
+        positions, lags = self.copier.positions, dict.fromkeys(progress.topics.keys() & names, 0)
+        for each, topic in progress.partitions(lags):
+            reached = max(positions.get(each, 0), topic.starts[each.partition])
+            lags[each.topic] += max(0, topic.written[each.partition] - reached)
         return lags
 
-    def open_transactions(self) -> list[str]:
-        """Return a sentence for each transaction that has held a copy back since the last round began."""
-        return self._records.open_transactions()
 
-    def finish(self, quiet_ms: int) -> None:
-        """After `begin`: copy the rest and open the topics, if the source stays unused for so long. Else none is."""
-        self.note_progress()
-        if not self.moving:
-            return
-        before = SourceState.read(self._source, self.moving, ())
-        pause(self._target.clock, quiet_ms)
-        state = self._require_quiet(before)
-        source_ids = {name: each.topic_id for name, each in self._copier.topics.items()}
-        markers, unread = read_write_markers(self._source, source_ids)
-        self._copier.catch_up(closing=True)
-        self._compare_ends()
-        self.bring_definitions()
-        problems = self._positions.follow(within(state.groups, self.moving), self._copier.ends)
-        copy_ids = {name: each.topic_id for name, each in self._target.metadata(self.moving).topics.items()}
-        problems += commit_write_markers(self._target, markers, copy_ids)
-        if problems := problems + [f"cannot read {each}" for each in unread if each.startswith("the markers")]:
-            raise CommandError(f"no topic was opened: {_listing(problems)}")
-        self._require_quiet(state)
-        self._copier.fail(self._copies.open(self._copier.topics.values()))
-        self.opened |= self.moving
-        self.choose()
-        self._copier.fail(TopicFailure(name, "it has just been created at the source") for name in self.moving)
-
-    def _require_quiet(self, before: SourceState) -> SourceState:
-        now = SourceState.read(self._source, self.moving, before.groups)
-        if signs := signs_of_use(self._source, before._replace(groups=within(before.groups, self.moving)), now):
-            raise CommandError(
-                f"no topic was opened, because the source is not quiet: {_listing(signs)}. Stop the applications of "
-                "these topics, and run the command again"
-            )
-        return now
-
-    def _compare_ends(self) -> None:
-        """Fail each topic whose copy has not ended up at the ends that the copier has read at the source."""
-        found = tails(self._target, self._copier.ends)
-        self._copier.fail(
-            TopicFailure(each.topic, f"{each} ends at {tail.end} on the target, but at {end} at the source")
-            for each, tail in found.items()
-            if tail.end != (end := self._copier.topics[each.topic].ends[each.partition])
-        )
+def stalled(plan: Plan, failures: Collection[str]) -> list[str]:
+    """Return the topics that have a copy which no longer follows them. They may have the results of any group."""
+    failed = {*plan.refused, *plan.admitted.intersection(failures)}.intersection(plan.wanted.names)
+    return sorted(
+        name for name in failed if name in plan.present.topics and plan.present.topics[name].origin.is_filling
+    )
 
 
-def open_without_source(target: ClusterClient, choice: TopicChoice) -> tuple[set[str], dict[str, str]]:
-    """Open the chosen topics that are being filled, at the ends that they have.
-
-    Returns the chosen copies that are open now, and why other topics are not. Raises like `Migration`.
-    """
-    require_filling(target)
-    listed = described_topics(target, target.clock, None, target.failover_timeout_ms)
-    copies = copies_on(target, choice.among(listed))
-    partitions = {name: _partitions(listed[name]) for name, each in copies.items() if each.is_filling}
-    found = tails(target, [each for own in partitions.values() for each in own])
-    opened = {
-        name: Origin(copies[name].topic_id, tuple(found[each].end for each in own)) for name, own in partitions.items()
-    }
-    failures = {name: describe(each.code, each.message) for name, each in write_origins(target, opened).items()}
-    failures |= dict.fromkeys(choice.named - choice.excluded - copies.keys(), "the target has no copy of it")
-    return copies.keys() - failures.keys(), failures
-
-
-def _partitions(topic: TopicMetadata) -> list[TopicPartition]:
-    return [TopicPartition(topic.name, number) for number in sorted(topic.partitions)]
-
-
-def _listing(reasons: Collection[str]) -> str:
-    shown = list(reasons)[:_NAMED_REASONS]
-    return "; ".join(shown + ([f"and {len(reasons) - len(shown)} more"] if len(reasons) > len(shown) else []))
+def _about_the_selection(plan: Plan, selection: Selection) -> list[str]:
+    """Name the idle exclusions, the copies without a source, and the groups that will span both clusters."""
+    wanted, present = plan.wanted, plan.present
+    notes = [f"the source has no topic {each} to exclude" for each in selection.idle_exclusions(wanted.names)]
+    notes += [
+        f"the source no longer has topic {name}; `--finish --without-source --topic {name}` opens its copy"
+        for name, topic in sorted(present.topics.items())
+        if topic.origin.is_filling and name not in wanted.names and name not in plan.refused
+    ]
+    others = {name for name in wanted.names if name not in selection and not is_internal(name)}
+    here, there = within(wanted.groups, plan.admitted), within(wanted.groups, others.difference(present.names))
+    for group in sorted(here.keys() & there.keys()):
+        moving, staying = (", ".join(sorted({name for name, _ in each[group]})) for each in (here, there))
+        notes.append(f"group {group.name} will span both clusters: it reads {moving} and also {staying}")
+    return notes

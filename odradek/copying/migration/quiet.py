@@ -3,66 +3,59 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from typing import NamedTuple
+from contextlib import suppress
 
 from odradek.client.admin.open_transactions import name_holders
-from odradek.client.groups.offsets import list_offsets
 from odradek.client.groups.view import view
-from odradek.client.offsets import LATEST
-from odradek.copying.groups import UNDESCRIBED, Group, Positions, read_groups
-from odradek.copying.migration.positions import within
-from odradek.log.topic_partition import TopicPartition
+from odradek.copying.groups import FAILURES, within
+from odradek.copying.inventory.model import Inventory
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.group_offsets import fetch_offsets
 from odradek.network.protocol.api import ApiKey
 
-_READ_COMMITTED = 1
 _STABLE_OFFSETS_VERSION = 7
 
 
-class SourceState(NamedTuple):
-    """What the applications can change in some topics, at one moment."""
+def signs_of_use(source: ClusterClient, before: Inventory, now: Inventory, names: Collection[str]) -> list[str]:
+    """Return a sentence for each sign that an application has used these topics between two inventories.
 
-    ends: dict[TopicPartition, int]
-    """The high watermarks."""
-    groups: dict[Group, Positions]
-    unknown: list[str]
-    """What could not be read."""
-
-    @classmethod
-    def read(cls, source: ClusterClient, topics: Collection[str], known: Collection[Group]) -> SourceState:
-        """Read the state. The `known` groups are read even if no broker lists them. Raises like `list_offsets`."""
-        groups, lacks = read_groups(source, known)
-        listed = source.metadata(topics).topics
-        partitions = {TopicPartition(name, number) for name, each in listed.items() for number in each.partitions}
-        ends = list_offsets(source, partitions, LATEST)
-        lacks += [f"the end of {each}" for each in sorted(partitions - ends.keys())]
-        return cls(ends, within(groups, topics), [each for each in lacks if each != UNDESCRIBED])
-
-
-def signs_of_use(source: ClusterClient, before: SourceState, now: SourceState) -> list[str]:
-    """Return a sentence for each sign that an application still uses the topics, or that this cannot be told."""
-    written = sorted({each.topic for each, end in now.ends.items() if before.ends.get(each) != end})
-    moved = sorted(group.name for group, own in now.groups.items() if before.groups.get(group) != own)
-    stable = list_offsets(source, now.ends, LATEST, _READ_COMMITTED)
+    Raises ApiError and OSError.
+    """
+    known = sorted(now.topics.keys() & before.topics.keys() & set(names))
+    new = sorted(now.topics.keys() - before.topics.keys() - before.unread_topics.keys())
+    earlier, groups = within(before.groups, names), within(now.groups, names)
+    held = {
+        it: topic.ends[it.partition]
+        for it, topic in now.partitions(names)
+        if topic.ends[it.partition] < topic.written[it.partition]
+    }
     return [
-        *(f"topic {name} is being written" for name in written),
-        *name_holders(source, {each: offset for each, offset in stable.items() if offset < now.ends[each]}),
-        *(f"group {name} is committing offsets" for name in moved),
-        *_working_groups(source, now),
-        *(f"cannot read {each}" for each in now.unknown),
+        *(
+            f"topic {name} is being written"
+            for name in known
+            if before.topics[name].written != now.topics[name].written
+        ),
+        *(f"topic {name} has just been created" for name in new),
+        *(f"topic {name} cannot be read" for name in sorted(set(names) - now.topics.keys())),
+        *name_holders(source, held),
+        *(f"group {group.name} is committing offsets" for group, own in groups.items() if earlier.get(group) != own),
+        *_pending_offsets(source, now, names),
     ]
 
 
-def _working_groups(source: ClusterClient, state: SourceState) -> Iterator[str]:
-    """Name the groups that may have processed more than they have committed. Members at the end cannot have."""
-    versions = source.versions(min(source.brokers()))
-    knows_pending = versions[ApiKey.OFFSET_FETCH][1] >= _STABLE_OFFSETS_VERSION
-    for group, positions in sorted(state.groups.items()):
-        assigned = (each for member in view(source, group.name).members for each in member.partitions)
-        if any(positions.get(each, (0, ""))[0] < state.ends.get(each, 0) for each in assigned):
-            yield f"group {group.name} has members that have not committed the end"
-        elif knows_pending and not group.is_share:
-            offsets = fetch_offsets(source, group.name, positions, stable=True)
+def groups_with_members(source: ClusterClient, now: Inventory, names: Collection[str]) -> list[str]:
+    """Return the groups that have members, and have positions or partitions in these topics."""
+    found = {group.name for group in within(now.groups, names)}.intersection(now.active_groups)
+    for name in set(now.active_groups) - found:
+        with suppress(*FAILURES):  # its positions are unread too, which needs a confirmation
+            if any(each.topic in names for member in view(source, name).members for each in member.partitions):
+                found.add(name)
+    return sorted(found)
+
+
+def _pending_offsets(source: ClusterClient, now: Inventory, names: Collection[str]) -> Iterator[str]:
+    if source.versions(min(source.brokers()))[ApiKey.OFFSET_FETCH][1] >= _STABLE_OFFSETS_VERSION:
+        for group, positions in sorted(within(now.groups, names).items()):
+            offsets = {} if group.is_share else fetch_offsets(source, group.name, positions, stable=True)
             if any(each.error for each in offsets.values()):
                 yield f"group {group.name} has offsets in an open transaction"

@@ -94,7 +94,7 @@ class TargetTopics:
         """
         created = set()
         for topic in sorted(self._wanted.keys() - self._existing.keys()):
-            defaults = _KAFKAS_DEFAULTS | default_settings(self._client, topic)
+            defaults = _KAFKAS_DEFAULTS | default_settings(self._client, topic).settings
             configs = NEW_TOPIC_CONFIGS.copy()
             if topic in archived and archived[topic].settings is not None:
                 configs |= {name: value for name, value in _KEEPING_ALL.items() if defaults[name] != value}

@@ -1,0 +1,298 @@
+"""``odradek migrate``: move topics from any Kafka cluster with their offsets, keep a standby, and switch to it."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import click
+
+from odradek.cli.connection.client import F, bootstrap_option, cluster, failures_reported
+from odradek.cli.connection.other_cluster import OtherCluster, other_cluster, other_cluster_options
+from odradek.cli.copying.options import (
+    ask,
+    audience_of,
+    from_any_thread,
+    gap_option,
+    replication_option,
+    risky_option,
+    selection_options,
+    wait_option,
+)
+from odradek.cli.schemas.registry_options import (
+    SOURCE_PASSWORD_VARIABLE,
+    admin_of,
+    chosen_registry,
+    given,
+    kept_option,
+    opened,
+    registry_options,
+)
+from odradek.cli.terminal.copy_progress import throttle_option
+from odradek.cli.terminal.option_types import MAX_TIMEOUT_MS, Milliseconds
+from odradek.cli.terminal.output import item, note, warn
+from odradek.cli.terminal.plans import plan_text
+from odradek.cli.terminal.signals import Interrupts
+from odradek.client.admin.origins import is_odradek
+from odradek.client.admin.topics import REGISTRY_TOPICS
+from odradek.client.errors import CommandError
+from odradek.cluster_file.edits import Drift
+from odradek.copying.inventory.plan import Plan, Standing, Terms
+from odradek.copying.migration.finishing import CLOSING_WAIT_MS, Outcome, finish, give_up, open_without_source, switch
+from odradek.copying.migration.moving import Migration
+from odradek.copying.migration.standby import Standby, Status
+from odradek.copying.results import WAIT_MS
+from odradek.copying.selection import Selection
+from odradek.copying.transfer import Transfer
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.registry_keys import with_client_file
+from odradek.reporting.plurals import counted
+from odradek.schemas.errors import RegistryError
+from odradek.schemas.registry.admin import RegistryAdmin
+
+_NEEDS = {
+    "without_source": ("finish",),
+    "close_source": ("finish",),
+    "gap": ("without_source",),
+    "without_target": ("give_up",),
+    "reclaim": ("once", "finish", "dry_run"),
+}
+"""Each of these options needs one of those. A command that follows is never given the right to close a topic."""
+_EXCLUSIVE = (
+    ("dry_run", "once", "finish", "give_up"),
+    ("without_source", "close_source"),
+    ("without_source", "reclaim"),
+)
+
+
+@dataclass(frozen=True)
+class _Order:
+    """The options that say what to do."""
+
+    dry_run: bool
+    once: bool
+    finish: bool
+    quiet_ms: int
+    close_source: bool
+    without_source: bool
+    gap: int
+    give_up: bool
+    without_target: bool
+    reclaim: bool
+    force: bool
+    allow_risky: bool
+    wait_ms: int | None
+    replication_factor: int | None
+    throttle: int | None
+
+    def __post_init__(self) -> None:
+        for names in _EXCLUSIVE:
+            if sum(getattr(self, each) for each in names) > 1:
+                raise CommandError(f"give only one of {_options(names, 'and')}", exit_code=2)
+        for name, needed in _NEEDS.items():
+            if getattr(self, name) and not any(getattr(self, each) for each in needed):
+                raise CommandError(f"{_options([name], '')} needs {_options(needed, 'or')}", exit_code=2)
+
+    def ask(self, drifts: list[Drift]) -> None:
+        ask(drifts, allow_risky=self.allow_risky, force=self.force)
+
+
+def _options(names: Collection[str], conjunction: str) -> str:
+    *first, last = (f"--{name.replace('_', '-')}" for name in names)
+    return f"{', '.join(first)} {conjunction} {last}" if first else last
+
+
+def _schema_options(function: F) -> F:
+    password = f"The password is read from {SOURCE_PASSWORD_VARIABLE}."
+    own = (
+        kept_option("--from-registry", metavar="URL", help="The source's schema registry. It is only read."),
+        kept_option("--from-registry-user", metavar="NAME", help=f"User for the source's registry. {password}"),
+        kept_option("--from-registry-ca", metavar="FILE", help="PEM file with the authority of the source's registry."),
+        kept_option("--no-schemas", is_flag=True, help="Leave out the schema registry."),
+    )
+    return registry_options(function, "The target's schema registry.", *own, metavar="URL", contexts=False)
+
+
+@click.command("migrate")
+@other_cluster_options("--from", "source")
+@selection_options
+@click.option("--dry-run", is_flag=True, help="Show the plan, with the risks that --finish would ask about, and stop.")
+@click.option("--once", is_flag=True, help="Copy what the source has now, and stop.")
+@click.option("--finish", is_flag=True, help="Copy the rest and open the topics to producers, if the source is quiet.")
+@click.option(
+    "--quiet-ms",
+    type=Milliseconds(0, MAX_TIMEOUT_MS),
+    default=6_000,
+    show_default=True,
+    help="With --finish: for how long nothing may be written or committed at the source.",
+)
+@click.option("--close-source", is_flag=True, help="With --finish: close the topics of an Odradek source instead.")
+@click.option("--without-source", is_flag=True, help="With --finish: open the copies as they are; the source is lost.")
+@gap_option("With --without-source: ")
+@click.option("--give-up", is_flag=True, help="Open the source's topics that an interrupted switch has closed.")
+@click.option("--without-target", is_flag=True, help="With --give-up: do not ask the target; it is lost.")
+@click.option(
+    "--reclaim", is_flag=True, help="Close the target's open topics that the source continues, and fill them."
+)
+@click.option("--force", is_flag=True, help="With --reclaim: do not ask before a topic is closed.")
+@risky_option
+@wait_option("For how long to wait for open transactions. Default: 20m with --once, and 10s when topics are closed.")
+@replication_option
+@throttle_option
+@_schema_options
+@bootstrap_option
+def command(
+    other_servers: str | None,
+    other_profile: str | None,
+    other_config: Path | None,
+    topics: tuple[str, ...],
+    excluded: tuple[str, ...],
+    bootstrap_server: str,
+    **options: Any,
+) -> None:
+    """Move topics, groups, ACLs, quotas and schemas from any Kafka cluster, and keep every offset.
+
+    It follows the source until it is interrupted, so the target can be a standby. The copies reject producers until the
+    command is run with --finish. Only --close-source and --give-up write to the source. After any failure, run the
+    command again to continue. A topic that fails is named, the others go on, and the exit code is 1.
+    """
+    order, selection = _Order(**options), Selection.of(topics, excluded)
+    if order.without_source:
+        with cluster(bootstrap_server) as target:
+            return _conclude(open_without_source(target, selection, order.gap))
+    if (other := other_cluster("--from", other_servers, other_profile, other_config)) is None:
+        raise CommandError("--from is required, unless --finish --without-source is given", exit_code=2)
+    with other.client() as source, cluster(bootstrap_server) as target:
+        with other.failures_reported():
+            listed = source.metadata()
+            if order.close_source and not is_odradek(source):
+                raise CommandError("--close-source needs a source that runs Odradek", exit_code=2)
+        if not order.without_target and listed.cluster_id and listed.cluster_id == target.metadata([]).cluster_id:
+            raise CommandError(f"the source and the target are the same cluster, {listed.cluster_id}", exit_code=2)
+        with failures_reported(f"{other.servers},{bootstrap_server}"):
+            if order.give_up:
+                return _reopen(give_up(source, None if order.without_target else target, selection, order.ask))
+            try:
+                _migrate(source, target, _registries(other, listed.topics), selection, order)
+            except RegistryError as error:
+                raise CommandError(f"cannot bring the schemas: {error}") from None
+
+
+def _registries(other: OtherCluster, topics: Collection[str]) -> tuple[RegistryAdmin, RegistryAdmin] | None:
+    """Return the registries of the source, which has these topics, and of the target, if schemas are moved."""
+    if given("no_schemas"):
+        return None
+    password, settings = os.environ.get(SOURCE_PASSWORD_VARIABLE), other.settings
+    login = {"user": given("from_registry_user"), "password": password, "ca": given("from_registry_ca")}
+    try:
+        place, login = with_client_file(given("from_registry"), login, settings.of_file)
+    except ValueError as error:
+        raise CommandError(f"{settings.source}: {error}", exit_code=2) from None
+    if place is not None:
+        return admin_of(opened(place, "--from-registry", login)), admin_of(chosen_registry("a move with schemas"))
+    if any(each in topics for each in REGISTRY_TOPICS):
+        raise CommandError("the source has a schema registry; give --from-registry or --no-schemas", exit_code=2)
+    return None
+
+
+def _migrate(
+    source: ClusterClient,
+    target: ClusterClient,
+    registries: tuple[RegistryAdmin, RegistryAdmin] | None,
+    selection: Selection,
+    order: _Order,
+) -> None:
+    theirs, ours = registries or (None, None)
+    terms = Terms(
+        is_move=True,
+        is_partial=selection.is_partial,
+        opens=order.finish or order.dry_run,
+        replication_factor=order.replication_factor,
+        allow_risky=order.allow_risky,
+        reclaims=order.reclaim,
+    )
+    follows = not (order.dry_run or order.once or order.finish)
+    closing_ms, results_ms = (CLOSING_WAIT_MS, WAIT_MS) if order.wait_ms is None else (order.wait_ms, order.wait_ms)
+    with audience_of("Copying", target.clock, _tell_change, order.ask) as audience:
+        transfer = Transfer(target, ours, terms, audience, order.throttle or 0)
+        migration = Migration(source, theirs, selection, transfer, without_schemas=given("no_schemas"), follows=follows)
+        plan, problems = migration.survey(), list[str]()
+        _name_what_stays(plan, selection)
+        if order.dry_run:
+            return _show(plan)
+        if order.close_source:
+            return _conclude(switch(migration, plan, closing_ms))
+        plan = migration.take_up(plan, closing_ms)
+        if order.finish:
+            return _conclude(finish(migration, plan, order.quiet_ms))
+        if order.once:
+            problems = migration.copy_once(plan, results_ms)
+            failures = plan.refused | migration.copier.failures
+            _show_lag(migration.lags(migration.read_source(), plan.admitted - failures.keys()))
+        else:
+            status = _follow(standby := Standby(migration, plan, from_any_thread(_show_lag)))
+            plan, failures = standby.plan, dict(status.failures)
+            problems = [f"the {what} are behind: {reason}" for what, reason in status.problems.items() if plan.admitted]
+    return _conclude(Outcome(plan.topics_that_are(Standing.DONE), failures), problems)
+
+
+def _follow(standby: Standby) -> Status:
+    """Copy until a signal comes, or every topic has been opened."""
+    note("Following the source. When its applications have stopped, run this command with --finish.")
+    with contextlib.suppress(KeyboardInterrupt), Interrupts().caught():
+        standby.run()
+    if not (status := standby.status).problems:
+        standby.migration.note_progress()
+    return status
+
+
+def _name_what_stays(plan: Plan, selection: Selection) -> None:
+    lacks = list(plan.lacks.values())
+    if selection.is_partial:
+        lacks.append("quotas, and ACLs on anything but these topics: a run without --topic brings them")
+    for each in lacks:
+        item(f"Not moved: {each}.", {"event": "not-moved", "what": each})
+
+
+def _show(plan: Plan) -> None:
+    for name in sorted(plan.admitted):
+        item(f"Would move topic {name}.", {"event": "planned", "topic": name})
+    for each in plan.drifts:
+        item(plan_text([each]), {"event": "change", **each._asdict(), "risk": each.risk or None})
+    for text in plan.notes:
+        warn(text)
+    _conclude(Outcome(plan.topics_that_are(Standing.DONE), plan.refused))
+
+
+def _tell_change(change: Drift) -> None:
+    item(str(change), {"event": "changed", "change": str(change)})
+
+
+def _show_lag(lags: Mapping[str, int]) -> None:
+    text = f"The lag is {counted(sum(lags.values()), 'offset')} in {counted(len(lags), 'topic')}"
+    most = f", and largest in {max(lags, key=lambda name: lags[name])}" if len(lags) > 1 and any(lags.values()) else ""
+    item(f"{text}{most}.", {"event": "lag", "lag": sum(lags.values()), "topics": dict(lags)})
+
+
+def _reopen(outcome: Outcome) -> None:
+    for name in sorted(outcome.opened):
+        item(f"Topic {name} is open to producers at the source again.", {"event": "reopened", "topic": name})
+    if outcome.failures:
+        raise CommandError(
+            "; ".join(f"topic {name} is not opened: {it}" for name, it in sorted(outcome.failures.items()))
+        )
+    if not outcome.opened:
+        note("The source has no closed topic.")
+
+
+def _conclude(outcome: Outcome, problems: Collection[str] = ()) -> None:
+    for name in sorted(outcome.opened):
+        item(f"Topic {name} has moved, and is open to producers.", {"event": "opened", "topic": name})
+    if failed := [f"topic {name} is not moved: {reason}" for name, reason in sorted(outcome.failures.items())] + [
+        *problems
+    ]:
+        raise CommandError("; ".join(failed))

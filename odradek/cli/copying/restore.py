@@ -1,0 +1,167 @@
+"""``odradek backup restore``: restore a run of a backup with the same offsets."""
+
+from __future__ import annotations
+
+import functools
+from dataclasses import replace
+from pathlib import Path
+
+import click
+
+from odradek.cli.connection.client import bootstrap_option, cluster, command_settings
+from odradek.cli.copying.options import (
+    ask,
+    audience_of,
+    gap_option,
+    replication_option,
+    risky_option,
+    selection_options,
+)
+from odradek.cli.copying.places import (
+    catalog_of,
+    opened_place,
+    place_options,
+    registry_for,
+    run_option,
+    schema_options,
+    shown_size,
+)
+from odradek.cli.schemas.registry_options import given
+from odradek.cli.terminal.copy_progress import throttle_option
+from odradek.cli.terminal.output import document, is_for_people, line, note, rows, warn
+from odradek.cli.terminal.plans import plan_text
+from odradek.client.errors import CommandError
+from odradek.client.times import timestamp_ms
+from odradek.cluster_file.edits import Drift
+from odradek.copying.backup.catalog import RunEntry, time_text
+from odradek.copying.backup.choosing import choose_run
+from odradek.copying.backup.restoring import Restorable
+from odradek.copying.inventory.model import Inventory
+from odradek.copying.inventory.plan import Plan, Standing, Terms
+from odradek.copying.selection import Selection
+from odradek.copying.transfer import Transfer
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.registry_keys import URL
+from odradek.schemas.registry.admin import RegistryAdmin
+
+
+@click.command("restore")
+@place_options
+@run_option("The run to restore. Default: the last, unless an earlier one may be meant.")
+@selection_options
+@click.option("--as", "new_name", metavar="NAME", help="Another name for the one topic of --topic.")
+@click.option("--until", metavar="TIME", help="Only the records before this time, from the first run after it.")
+@gap_option("")
+@click.option("--dry-run", is_flag=True, help="Show the plan, and stop.")
+@click.option("--no-grants", is_flag=True, help="Leave out the ACLs that allow something. Those that deny always come.")
+@risky_option
+@replication_option
+@throttle_option
+@schema_options
+@bootstrap_option
+def restore(
+    place: str,
+    store_config: Path | None,
+    number: int | None,
+    topics: tuple[str, ...],
+    excluded: tuple[str, ...],
+    new_name: str | None,
+    until: str | None,
+    gap: int,
+    dry_run: bool,
+    no_grants: bool,
+    allow_risky: bool,
+    replication_factor: int | None,
+    throttle: int | None,
+    no_schemas: bool,
+    bootstrap_server: str,
+) -> None:
+    """Restore a run of the backup in PLACE, with every record at its old offset.
+
+    It removes nothing, and a topic that has other records gets nothing. A topic rejects producers until it has been
+    compared with the run, and its groups have their positions. Run an interrupted restore again to continue it.
+    """
+    selection = Selection.of(topics, excluded)
+    terms = Terms(
+        is_partial=selection.is_partial,
+        names=_new_names(selection, new_name),
+        replication_factor=replication_factor,
+        without_grants=no_grants,
+        allow_risky=allow_risky,
+    )
+    with opened_place(place, store_config) as (store, transfers), cluster(bootstrap_server) as client:
+        until_ms = None if until is None else timestamp_ms(until, "--until", client.clock.wall_ms())
+        entry = (catalog := catalog_of(store)).entry(number)
+        entry = entry if number else choose_run(store, catalog.runs, selection, until_ms)
+        restorable = Restorable(store, transfers, catalog.runs, entry, selection)
+        note(f"Restoring run {entry.number} of {entry.time}.")
+        if until_ms is not None:
+            restorable.cut(until_ms)
+            if entry.created_ms < until_ms:
+                warn(f"run {entry.number} is older than {time_text(until_ms)}, and lacks the records in between")
+        wanted = restorable.inventory(gap)
+        registry = None if no_schemas else _registry(client, wanted, terms)
+        confirmation = functools.partial(ask, allow_risky=allow_risky)
+        with audience_of("Restoring", client.clock, _tell_change, confirmation) as audience:
+            transfer = Transfer(client, registry, terms, audience, throttle or 0)
+            plan = transfer.plan(wanted, transfer.read_target(wanted))
+            _introduce(plan, restorable, dry_run=dry_run)
+            failures = plan.refused if dry_run else transfer.copy_whole(plan, restorable.source())
+    done = [(terms.name_of(name), each) for name, each in sorted(restorable.topics.items()) if name not in failures]
+    if not dry_run and (done or not is_for_people()):
+        rows(["TOPIC", "PARTITIONS", "SIZE"], [[name, len(it.partitions), shown_size(it.size)] for name, it in done])
+    problems = [f"topic {name} is not restored: {reason}" for name, reason in sorted(failures.items())]
+    if problems := problems + _lacks(entry, terms):
+        raise CommandError("; ".join(problems))
+
+
+def _new_names(selection: Selection, new_name: str | None) -> dict[str, str]:
+    if new_name is None:
+        return {}
+    if len(selection.named) != 1 or selection.idle_patterns(()):
+        raise CommandError("--as needs exactly one --topic", exit_code=2)
+    if Selection.of([new_name]).among(()) != {new_name}:
+        raise CommandError(f"--as {new_name!r} is not the name of a topic", exit_code=2)
+    return {name: new_name for name in selection.named if name != new_name}
+
+
+def _registry(client: ClusterClient, wanted: Inventory, terms: Terms) -> RegistryAdmin | None:
+    """The registry must at least reserve the run's ids. That of the run's own cluster has given them out itself."""
+    if wanted.subjects is None or not any(wanted.subjects.highest_ids.values()):
+        return None
+    is_needed = not terms.is_partial or wanted.subjects.of_topics(wanted.topics).versions
+    is_given = given("schema_registry") or command_settings().get(URL)
+    is_own = client.metadata([]).cluster_id == wanted.cluster_id
+    return registry_for("a run with schemas") if is_needed or is_given or not is_own else None
+
+
+def _introduce(plan: Plan, restorable: Restorable, *, dry_run: bool) -> None:
+    """Say what will not be as it was, and for a dry run all that would change."""
+    left_out = [each for each in restorable.left_out if each.name in plan.admitted]
+    for name in map(plan.terms.name_of, plan.topics_that_are(Standing.DONE)):
+        warn(f"topic {name} was restored from this run before, and stays as it is, with any newer records")
+    for text in (*restorable.notes, *(f"the cluster lacks {each}" for each in plan.lacks.values())):
+        warn(text)
+    if not dry_run:
+        for each in left_out:
+            _tell_change(each)
+        for name, reason in sorted(plan.refused.items()) if any(each.risk for each in plan.drifts) else ():
+            warn(f"topic {name} cannot be restored: {reason}")
+        return
+    for text in plan.notes:
+        warn(text)
+    drifts = plan.drifts + left_out
+    changes = [each._asdict() | {"risk": each.risk or None} for each in drifts]
+    facts = {"run": restorable.entry.number, "changes": changes, "refused": plan.refused}
+    document(facts, lambda: line(plan_text(drifts) or "Nothing would be changed."))
+
+
+def _tell_change(change: Drift) -> None:
+    """Standard output is for the table of the topics."""
+    click.echo(plan_text([change._replace(risk="")]), err=True)
+
+
+def _lacks(entry: RunEntry, terms: Terms) -> list[str]:
+    """Return what the run lacks besides topics. A renamed topic has no groups, and so misses nothing of that."""
+    rest = replace(entry, failures={}, only=None if terms.is_partial else entry.only)
+    return [] if terms.names else [f"run {entry.number} lacks {each}" for each in rest.missing]

@@ -1,0 +1,1 @@
+"""Describes clusters and runs as inventories, whose comparison is the plan and the result of a restore or move."""

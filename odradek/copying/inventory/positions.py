@@ -1,0 +1,86 @@
+"""Compares the groups' positions of two inventories.
+
+A restore sets the run's positions. So does a move for a topic that has been open on the target before. Otherwise:
+
+| On the target, the group | Its position there |
+|---|---|
+| Is behind the source | Advances, but not beyond the copied records |
+| Is ahead, and has read there | Stays, or it would read those records again |
+| Is ahead, because it was reset at the source | Goes back |
+
+A group that has members on the target cannot be moved, and keeps its topics from opening.
+"""
+
+from __future__ import annotations
+
+from odradek.cluster_file.edits import Drift
+from odradek.copying.groups import Group, Positions, positions_text, within
+from odradek.copying.inventory.model import KAFKA4
+from odradek.copying.inventory.plan import Plan, Standing
+from odradek.reporting.plurals import counted
+
+_BEHIND = (
+    "it has been opened on the target, but group {} has read further in it at the source; move the group with "
+    "`odradek groups reset-offsets`, or leave the topic out"
+)
+
+
+def compare_positions(plan: Plan) -> None:
+    """Add the positions to set in the admitted topics, and the groups that are in the way."""
+    terms = plan.terms
+    for group, positions in sorted(within(plan.wanted.groups, plan.admitted - terms.names.keys()).items()):
+        if group.is_share and KAFKA4 not in plan.present.features:
+            continue
+        changes, topics = _changes(plan, group, positions), _topics(positions)
+        refusal = terms.left_out.get(("positions", group.name, ""))
+        if group.name in plan.present.active_groups:
+            refusal = f"group {group.name} has members on the target"
+        if refusal is None and changes:
+            plan.positions[group] = changes
+            count = counted(len(changes), "position")
+            plan.show([Drift("group", group.name, f"{count} in {', '.join(topics)}", None, "")], _topics(changes))
+        elif refusal is not None and terms.allow_risky and terms.opens:
+            plan.notes += [f"{refusal}, so it does not get these positions: {positions_text(changes)}"] * bool(changes)
+        elif refusal is not None:
+            plan.notes.append(f"{refusal}, which keeps {', '.join(topics)} from opening")
+            plan.hold(topics, f"{refusal}; correct that and repeat the command, or pass --allow-risky")
+
+
+def refuse_overtaken(plan: Plan) -> None:
+    """Refuse the opened copies in which a group has gone on at the source."""
+    for group, positions in within(plan.wanted.groups, plan.topics_that_are(Standing.DONE)).items():
+        held = plan.present.groups.get(group, {})
+        for (name, number), (offset, _) in positions.items():
+            topic = plan.wanted.topics[name]
+            reached = min(offset, topic.ends[number]) if number < len(topic.ends) else 0
+            if held.get((name, number), (0, ""))[0] < reached:
+                plan.standings.pop(name, None)
+                plan.refused[name] = _BEHIND.format(group.name)
+
+
+def _changes(plan: Plan, group: Group, positions: Positions) -> Positions:
+    present, committed = plan.present.groups.get(group, {}), plan.terms.committed.get(group, {})
+    changes, ahead = Positions(), Positions()
+    for place, (offset, metadata) in positions.items():
+        theirs, ours, number = plan.wanted.topics[place[0]], plan.present.topics.get(place[0]), place[1]
+        if number >= len(theirs.ends):
+            continue
+        lowest = theirs.starts[number] if group.is_share else 0
+        wanted = (min(max(offset, lowest), (theirs.new_starts or theirs.ends)[number]), metadata)
+        held = present.get(place)
+        if held == wanted:
+            continue
+        if held is None or held[0] <= wanted[0] or not plan.terms.is_move or ours is None or ours.is_refilled:
+            changes[place] = wanted
+        elif offset < held[0]:
+            ahead[place] = wanted
+    if group.name not in plan.present.used_groups or all(committed.get(each) == present[each] for each in ahead):
+        return changes | ahead
+    plan.notes.append(
+        f"group {group.name} has read further in {', '.join(_topics(ahead))} on the target, and stays there"
+    )
+    return changes
+
+
+def _topics(positions: Positions) -> list[str]:
+    return sorted({topic for topic, _ in positions})

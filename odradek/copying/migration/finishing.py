@@ -1,0 +1,192 @@
+"""Ends a migration: it opens the copies once the source is quiet, closed or lost, or gives a switch up.
+
+In a switch, the source's topics are closed before the target's are opened, and are opened again only while the target's
+are not. So at no step do both accept records. The functions raise CommandError, ApiError, OSError and RegistryError.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import replace
+from typing import NamedTuple
+
+from odradek.client.admin.origins import Origin, require_filling
+from odradek.client.errors import CommandError
+from odradek.cluster_file.edits import Drift
+from odradek.copying.copier.marks import Opening, change_origins, closing_topics, open_copies, opened_history
+from odradek.copying.groups import positions_text, within
+from odradek.copying.inventory.model import Inventory, TopicState
+from odradek.copying.inventory.plan import Plan, Standing
+from odradek.copying.inventory.reading import read_progress
+from odradek.copying.migration.moving import Migration
+from odradek.copying.migration.quiet import groups_with_members, signs_of_use
+from odradek.copying.selection import Selection
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.reporting.plurals import first_few
+from odradek.timer.clock import pause
+
+CLOSING_WAIT_MS = 10_000
+
+
+class Outcome(NamedTuple):
+    """The selected topics that are open now, and why the others are not."""
+
+    opened: Collection[str]
+    failures: dict[str, str]
+
+
+def finish(migration: Migration, plan: Plan, quiet_ms: int) -> Outcome:
+    """Copy the rest and open the topics, if the source stays unused for so long. Otherwise none is opened."""
+    if not (names := _copy_bulk(migration, plan)):
+        return Outcome(plan.topics_that_are(Standing.DONE), plan.refused | migration.copier.failures)
+    before = migration.read_source()
+    pause(migration.source.clock, quiet_ms)
+    now = migration.read_source(is_at_rest=True)
+    _require_quiet(migration, before, now, names)
+    return _open(migration, _copy_rest(migration, now))
+
+
+def switch(migration: Migration, plan: Plan, wait_ms: int) -> Outcome:
+    """Close the source's topics, copy the rest, and open the target's: all of them, or none.
+
+    `wait_ms` limits the wait for the source's open transactions.
+    """
+    source, target = migration.source, migration.transfer.client
+    _require_all(plan.refused)
+    names = _copy_bulk(migration, plan := migration.take_up(plan, wait_ms))
+    _require_all(plan.refused | migration.copier.failures)
+    selected = plan.standings.keys()  # also those that an earlier `--finish` has opened
+    now, copies = migration.read_source(), read_progress(target, migration.selection)
+    _require_all(
+        now.unread_topics
+        | {name: "it has gone" for name in selected if name not in now.topics or name not in copies.topics}
+    )
+    _require_stopped(migration, now, names)
+    if not plan.terms.allow_risky and (
+        active := {it.name for it in within(now.groups, names)} & {*copies.active_groups}
+    ):
+        raise CommandError(f"no topic was opened, because group {min(active)} has members on the target")
+    migration.copy_records(names)
+    origins = {name: now.topics[name].origin for name in selected}
+    with closing_topics(source, origins, {name: copies.topics[name].topic_id for name in selected}, wait_ms):
+        now = migration.read_source(is_at_rest=True)
+        result = _copy_rest(migration, now)
+        still_open = [name for name in result.admitted if not now.topics[name].origin.is_closed]
+        _require_all(result.refused | result.differences | dict.fromkeys(still_open, "it has just been created"))
+    return _open(migration, result)
+
+
+def _copy_bulk(migration: Migration, plan: Plan) -> set[str]:
+    """Copy what the source has now, and return the topics that have not failed."""
+    migration.copy_records(plan.admitted)
+    migration.note_progress()
+    migration.transfer.fail(migration.copier.failures)
+    return plan.admitted - migration.copier.failures.keys()
+
+
+def _copy_rest(migration: Migration, now: Inventory) -> Plan:
+    """Give the target all that the source has at rest, and return the last comparison."""
+    transfer, copier = migration.transfer, migration.copier
+    plan = migration.take_up(migration.survey(now), CLOSING_WAIT_MS)
+    migration.copy_records(plan.admitted, closing=True)
+    transfer.fail(copier.failures)
+    topics = dict(plan.wanted.topics)
+    for name, followed in copier.topics.items():  # retention goes on at a source that is at rest
+        if len(followed.starts) == len(topics[name].starts):
+            topics[name] = replace(topics[name], starts=tuple(map(max, topics[name].starts, followed.starts)))
+    result = transfer.settle(replace(plan.wanted, topics=topics))
+    _require_quiet(migration, now, migration.read_source(is_at_rest=True), result.admitted)
+    return result
+
+
+def _open(migration: Migration, result: Plan) -> Outcome:
+    failures = migration.transfer.open(result, may_lack=False)
+    return Outcome(result.standings.keys() - failures.keys(), failures)
+
+
+def _require_all(failures: dict[str, str]) -> None:
+    if failures:
+        listed = first_few((f"topic {name}: {reason}" for name, reason in sorted(failures.items())), separator="; ")
+        raise CommandError(f"no topic was opened, because a switch takes all selected topics or none: {listed}")
+
+
+def _require_quiet(migration: Migration, before: Inventory, now: Inventory, names: Collection[str]) -> None:
+    signs = signs_of_use(migration.source, before, now, names)
+    signs += [f"cannot read {each}" for each in now.unread_groups if each not in before.unread_groups]
+    _require_stopped(migration, now, names, signs)
+
+
+def _require_stopped(migration: Migration, now: Inventory, names: Collection[str], signs: Collection[str] = ()) -> None:
+    """Raise for these signs of use, and for the members of the source's groups unless the user accepts those."""
+    active, transfer = groups_with_members(migration.source, now, names), migration.transfer
+    if transfer.terms.allow_risky:
+        positions = {group.name: own for group, own in within(now.groups, names).items()}
+        for name in active:
+            text = positions_text(positions.get(name, {})) or "none"
+            transfer.audience.warn(f"group {name} has members at the source, and moves with these positions: {text}")
+    else:
+        signs = [*signs, *(f"group {name} has members" for name in active)]
+    if signs:
+        raise CommandError(
+            f"no topic was opened, because the source is not quiet: {first_few(signs, separator='; ')}. Stop the "
+            "applications of these topics, and run the command again"
+        )
+
+
+def open_without_source(target: ClusterClient, selection: Selection, gap: int) -> Outcome:
+    """Open the selected topics that are being filled, as they are. New records begin `gap` offsets after their ends."""
+    require_filling(target, [Origin(ZERO_UUID, may_lack=True)])
+    found = read_progress(target, selection)
+    failures = found.unread_topics | dict.fromkeys(selection.idle_patterns(found.names), "no topic begins like this")
+    openings = {name: _as_it_is(each, gap) for name, each in found.topics.items() if each.origin.is_filling}
+    for name, topic in found.topics.items():
+        if topic.origin.is_closed:
+            failures[name] = "it is closed, and its successor may be open; `--give-up --without-target` opens it"
+        elif name in selection.named and not (topic.origin.is_filling or topic.origin.ends):
+            failures[name] = "the target has no copy of it"
+    failures |= open_copies(target, openings)
+    copies = {name for name, each in found.topics.items() if each.origin.is_filling or each.origin.ends}
+    if not copies and not failures:
+        raise CommandError("the target has no copy of any selected topic")
+    return Outcome(copies - failures.keys(), failures)
+
+
+def _as_it_is(topic: TopicState, gap: int) -> Opening:
+    """An opening that was interrupted keeps the gap that it has recorded."""
+    origin = topic.origin
+    ends = origin.checked_ends if origin.new_starts else topic.reached
+    new_starts = origin.new_starts or (tuple(end + gap for end in ends) if gap else ())
+    earlier = opened_history(origin, topic.topic_id, ends)
+    return Opening(Origin(origin.topic_id, ends, origin.complete_ms, (), True, new_starts, earlier), topic.written)
+
+
+def give_up(
+    source: ClusterClient, target: ClusterClient | None, selection: Selection, confirm: Callable[[list[Drift]], None]
+) -> Outcome:
+    """Open the source's closed topics again. That is risky unless the target shows that it has not taken over."""
+    found = read_progress(source, selection)
+    closed = {name: each for name, each in found.topics.items() if each.origin.is_closed}
+
+    def doubtful() -> list[str]:
+        copies = read_progress(target, Selection(frozenset(closed))).topics if target and closed else {}
+        successors = {name: copies[name] for name in closed.keys() & copies.keys()}
+        successors = {name: it for name, it in successors.items() if it.topic_id == closed[name].origin.successor}
+        if taken := sorted(name for name, each in successors.items() if not each.origin.is_filling):
+            raise CommandError(
+                f"nothing was opened, because the target has taken over {first_few(taken)}; finish the switch with "
+                "--finish --close-source, and then switch back"
+            )
+        waiting = {name for name, each in successors.items() if each.origin.topic_id == closed[name].topic_id}
+        return sorted(closed.keys() - waiting)
+
+    risk = "its successor may accept records too, and may have some that it lacks"
+    if risky := [Drift("topic", name, "producers", "refused", "accepted", risk) for name in doubtful()]:
+        confirm(risky)
+    failures = change_origins(source, {name: each.origin._replace(successor=None) for name, each in closed.items()})
+    try:
+        doubtful()
+    except CommandError:  # a switch has been finished meanwhile
+        change_origins(source, {name: each.origin for name, each in closed.items()})
+        raise
+    return Outcome(closed.keys() - failures.keys(), found.unread_topics | failures)

@@ -1,0 +1,125 @@
+"""Makes a topic that has been open on the target a copy again, as on the way back or after a rehearsal.
+
+| The target's topic | Steps |
+|---|---|
+| Is closed, and the source continues it | It is marked as being filled. |
+| Is open, and the source continues it | It is closed first. |
+| Has offsets that the source lacks | It is closed, their records are saved in another topic, and it is deleted. |
+
+Each step leaves a state from which a repeated command goes on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
+
+from odradek.client.admin.origins import Origin
+from odradek.client.errors import CommandError
+from odradek.copying.copier.cluster_source import ClusterSource
+from odradek.copying.copier.marks import change_origins, closing_topics, delete_copy, merged
+from odradek.copying.copier.reading_back import has_all_records, is_same_batch, last_batches, last_committed
+from odradek.copying.copier.sides import SourceTopic, TopicFailure
+from odradek.copying.inventory.model import Inventory
+from odradek.copying.inventory.plan import Plan, Standing, Terms
+from odradek.copying.inventory.topics import CLOSING, common_ends
+from odradek.copying.offsets import partitions_of
+from odradek.copying.settings import POLICY, RETENTION_BYTES, RETENTION_MS, UNLIMITED, TopicSettings
+from odradek.copying.transfer import Transfer
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.origin_tags import ORIGINAL, Ancestor
+from odradek.network.protocol.uuids import ZERO_UUID
+
+_FOR_EVER = TopicSettings({POLICY: "delete", RETENTION_MS: UNLIMITED, RETENTION_BYTES: UNLIMITED}, {})
+_LONGEST_NAME = 249
+
+
+class _Suffix(ClusterSource):
+    """The records of a closed topic from these offsets on."""
+
+    def __init__(self, client: ClusterClient, starts: Sequence[int]) -> None:
+        super().__init__(client)
+        self._first_offsets = starts
+
+    def describe(self, names: Collection[str]) -> list[SourceTopic | TopicFailure]:
+        found = super().describe(names)
+        return [
+            it._replace(starts=self._first_offsets, tombstone_ms=None) if isinstance(it, SourceTopic) else it
+            for it in found
+        ]
+
+
+def unrelated(source: ClusterClient, target: ClusterClient, plan: Plan) -> dict[str, str]:
+    """Return the topics whose last common batch, by their origins, is not the same on both sides."""
+    ranges: dict[TopicPartition, range] = {}
+    without_ids = [
+        name for name in plan.topics_that_are(Standing.DONE) if plan.wanted.topics[name].topic_id == ZERO_UUID
+    ]
+    for name in plan.topics_that_are(Standing.CLOSED, Standing.OPEN, Standing.DIVERGED) + without_ids:
+        theirs, ours = plan.wanted.topics[name], plan.present.topics[name]
+        bounds = zip(theirs.starts, ours.starts, common_ends(theirs, ours) or (), strict=False)
+        ranges |= {TopicPartition(name, at): range(max(starts), end) for at, (*starts, end) in enumerate(bounds)}
+    ours_last, failures = last_committed(ClusterSource(target), ranges)
+    probes = {each: range(mark.base_offset, mark.end) for each, mark in ours_last.items()}
+    theirs_last, unread = last_batches(ClusterSource(source), probes)
+    return dict(failures + unread) | {
+        each.topic: f"{each} has other records at offset {mark.base_offset} on the target than at the source, although "
+        "one is a copy of the other; delete it there, or leave it out"
+        for each, mark in ours_last.items()
+        if not is_same_batch(mark, theirs_last.get(each), plan.wanted.topics[each.topic].settings.is_compacted)
+    }
+
+
+def reclaim(transfer: Transfer, plan: Plan, survey: Callable[[], Plan], wait_ms: int) -> Plan:
+    """Take the steps that the plan's topics need, after the confirmations. Returns the next plan."""
+    client = transfer.client
+    transfer.confirm(plan, [each for each in plan.drifts if each.attribute == CLOSING])
+    if names := plan.topics_that_are(Standing.OPEN, Standing.DIVERGED):
+        ours, theirs = plan.present.topics, plan.wanted.topics
+        successors = {it: (ours if theirs[it].topic_id == ZERO_UUID else theirs)[it].topic_id for it in names}
+        with closing_topics(client, {name: ours[name].origin for name in names}, successors, wait_ms):
+            transfer.confirm(plan := survey())  # producers may have written until now
+    for name in plan.topics_that_are(Standing.DIVERGED):
+        if plan.present.topics[name].origin.is_closed:
+            _save_surplus(transfer, plan, name)
+            delete_copy(client, name)
+    transfer.fail(
+        change_origins(client, {name: _refilled(plan, name) for name in plan.topics_that_are(Standing.CLOSED)})
+    )
+    plan = survey()
+    if left := plan.topics_that_are(Standing.CLOSED, Standing.OPEN, Standing.DIVERGED):
+        raise CommandError(f"topic {left[0]} has changed on the target meanwhile; run the command again")
+    return plan
+
+
+def _refilled(plan: Plan, name: str) -> Origin:
+    """The topic lacked nothing when the later of the two was opened."""
+    theirs, ours = plan.wanted.topics[name], plan.present.topics[name]
+    related = (one.origin for one, other in ((theirs, ours), (ours, theirs)) if one.origin.topic_id == other.topic_id)
+    complete_ms = max((each.complete_ms for each in related), default=0)
+    history = merged([Ancestor(ours.topic_id, ours.written), *theirs.origin.history, *ours.origin.history])
+    return Origin(theirs.topic_id, None, complete_ms, earlier=history)
+
+
+def _save_surplus(transfer: Transfer, plan: Plan, name: str) -> None:
+    """Copy the committed records that only the target has to a topic of their own, and check them there."""
+    client, ours = transfer.client, plan.present.topics[name]
+    starts = tuple(map(max, ours.starts, common_ends(plan.wanted.topics[name], ours) or ours.starts))
+    surplus = dict(zip(partitions_of(name, len(starts)), map(range, starts, ours.written), strict=True))
+    if not any(last_committed(ClusterSource(client), surplus)):
+        return
+    suffix = f".saved-{ours.topic_id.hex()[:8]}"
+    saved = name[: _LONGEST_NAME - len(suffix)] + suffix
+    state = replace(ours, starts=starts, ends=ours.written, origin=ORIGINAL, settings=_FOR_EVER)
+    wanted = Inventory("", plan.present.taken_ms, {name: state}, [name], declared=plan.present.declared)
+    terms = Terms(
+        is_partial=True, names={name: saved}, replication_factor=min(ours.replicas, plan.present.capacity.machines)
+    )
+    saving = Transfer(client, None, terms, transfer.audience, transfer.throttle)
+    problem = saving.copy_whole(saving.plan(wanted, saving.read_target(wanted)), _Suffix(client, starts)).get(name)
+    reader = ClusterSource(client)
+    if problem or not all(has_all_records(reader, each, offsets, saved) for each, offsets in surplus.items()):
+        reason = problem or "some are missing there"
+        raise CommandError(f"topic {name} stays closed, since its records cannot be saved in {saved}: {reason}")
+    transfer.audience.warn(f"the records of topic {name} that the source lacks are saved in topic {saved}")

@@ -1,0 +1,230 @@
+"""Keeps a target up to date for as long as it runs. It waits out an outage of either side.
+
+The calling thread copies records. Another surveys the clusters, and brings the definitions and the positions, so that
+neither holds the other up.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+from odradek.client.admin.open_transactions import LASTING_MS
+from odradek.client.errors import CommandError
+from odradek.cluster_file.export import ACLS, QUOTAS
+from odradek.copying.copier.cluster_source import ClusterSource
+from odradek.copying.groups import FAILURES
+from odradek.copying.inventory.checks import Refusals
+from odradek.copying.inventory.model import Inventory
+from odradek.copying.inventory.plan import Plan, Standing
+from odradek.copying.inventory.reading import read_progress
+from odradek.copying.migration.moving import Migration, stalled
+from odradek.copying.offsets import HIGH_WATERMARK, offsets_at
+from odradek.copying.results import behind, holders
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ProtocolError
+from odradek.schemas.errors import RegistryError
+from odradek.timer.clock import pause
+from odradek.timer.worker import Worker
+
+ROUND_MS, POSITIONS_MS, DEFINITIONS_MS = 250, 3_000, 30_000
+"""The pauses between two rounds of records, two updates of the positions, and at most between two of the rest."""
+_PATIENCE_MS = 10_000
+"""For how long a partition may be without a leader before its topic is left out of the rounds."""
+_RETRY_MS = 1_000
+_OUTAGES = (*FAILURES, ProtocolError, RegistryError)
+_SCHEMAS = TopicPartition("_schemas", 0)
+RECORDS, POSITIONS, DEFINITIONS = "records", "positions", "definitions"
+
+
+@dataclass(frozen=True)
+class Status:
+    """What a switch would find now."""
+
+    complete_ms: Mapping[str, int]
+    """For `RECORDS`, `POSITIONS` and `DEFINITIONS`: the time as of which the target has them, if it has at all."""
+    problems: Mapping[str, str]
+    """Why those of the three fail that do."""
+    lags: Mapping[str, int]
+    """The offsets of each topic that the copy lacks."""
+    failures: Mapping[str, str]
+    """The topics that are not being copied, with the reasons."""
+    afresh: Collection[str]
+    """The topics whose copies have begun from nothing, and have not caught up yet."""
+    lacks: Mapping[str, str]
+    """See `Plan.lacks`."""
+
+
+class _Copied(NamedTuple):
+    """What a round has made durable."""
+
+    positions: Mapping[TopicPartition, int] = {}
+    ends: Mapping[TopicPartition, int] = {}
+    failures: Mapping[str, str] = {}
+
+
+@dataclass
+class Standby:
+    """Follows the source, from a plan that has been taken up. `on_lag` is told of each change of the lags."""
+
+    migration: Migration
+    plan: Plan
+    on_lag: Callable[[Mapping[str, int]], None]
+    _copied: _Copied = field(default_factory=_Copied)
+    _complete_ms: dict[str, int] = field(default_factory=dict)
+    _problems: dict[str, str] = field(default_factory=dict)
+    _lags: Mapping[str, int] = field(default_factory=dict)
+    _shape: object = None
+    """What the last survey has found of both sides' topics. A change calls for the next."""
+    _surveyed_ms: int = 0
+    _waiting: Inventory | None = None
+    """Positions whose results have not been copied yet."""
+
+    @property
+    def status(self) -> Status:
+        """It may be read from any thread."""
+        plan, copied = self.plan, self._copied
+        failed = {name: reason for name, reason in copied.failures.items() if name in plan.admitted}
+        afresh = plan.admitted & self.migration.transfer.recreated.copy()
+        return Status(
+            self._complete_ms.copy(), self._problems.copy(), self._lags, plan.refused | failed, afresh, plan.lacks
+        )
+
+    def run(self) -> None:
+        """Follow until every topic has been opened on the target, or until an exception such as KeyboardInterrupt."""
+        migration, clock = self.migration, self.migration.source.clock
+        self._adopt(self.plan)
+        surveys = Worker("migrate-surveys", self._survey, clock)
+        surveys.start()
+        noted_ms, retried = clock.monotonic_ms(), self.plan
+        try:
+            while (plan := self.plan).admitted or plan.refused or not plan.standings:
+                with self._attempt(RECORDS):
+                    if plan is not retried:
+                        migration.copier.retry()
+                        retried = plan
+                    self._copy(plan)
+                    if clock.monotonic_ms() - noted_ms >= DEFINITIONS_MS:
+                        migration.note_progress()
+                        noted_ms = clock.monotonic_ms()
+                if RECORDS in self._problems:  # what was under way is unknown
+                    migration.copier = migration.transfer.copier(ClusterSource(migration.source), ())
+                pause(clock, _RETRY_MS if RECORDS in self._problems else ROUND_MS)
+        finally:
+            surveys.stop()
+
+    def _copy(self, plan: Plan) -> None:
+        migration, began_ms = self.migration, self.migration.source.clock.wall_ms()
+        migration.copy_records(plan.admitted)
+        copier = migration.copier
+        self._copied = _Copied(copier.positions, copier.ends, dict(copier.failures))
+        migration.transfer.recreated.difference_update(copier.topics)
+        if not stalled(plan, copier.failures):
+            self._complete_ms[RECORDS] = began_ms
+
+    def _survey(self) -> int:
+        migration, progress = self.migration, None
+        with self._attempt(DEFINITIONS):
+            progress = migration.read_source(_PATIENCE_MS)
+            self._show_lags(progress)
+            self._bring_definitions(progress)
+        if DEFINITIONS in self._problems:
+            self._shape = None
+        if progress is not None:
+            with self._attempt(POSITIONS):
+                self._bring_positions(progress)
+        for name, reason in sorted(self.status.failures.items()) if self._is_settled() else ():
+            migration.transfer.audience.warn(f"topic {name} is not moved: {reason}")
+        return POSITIONS_MS
+
+    def _is_settled(self) -> bool:
+        """Whether the plan is recent. A topic also fails in a round because another command has just opened it."""
+        return self._shape is not None and self.migration.source.clock.monotonic_ms() - self._surveyed_ms < POSITIONS_MS
+
+    def _bring_definitions(self, progress: Inventory) -> None:
+        migration, transfer, clock = self.migration, self.migration.transfer, self.migration.source.clock
+        copies = read_progress(transfer.client, migration.selection, patience_ms=_PATIENCE_MS)
+        schemas = offsets_at(migration.source, [_SCHEMAS] * (_SCHEMAS.topic in progress.names), HIGH_WATERMARK, 0).found
+        shape = _shape_of(progress), _shape_of(copies), schemas, set(self._copied.failures)
+        if shape == self._shape and clock.monotonic_ms() - self._surveyed_ms < DEFINITIONS_MS:
+            return
+        transfer.refusals = Refusals()
+        self._adopt(migration.take_up(migration.survey(progress), 0))
+        self._shape, self._surveyed_ms = shape, clock.monotonic_ms()
+
+    def _adopt(self, plan: Plan) -> None:
+        """Let the rounds follow a plan that has been carried out, and remember what it has seen at the source."""
+        transfer, wanted = self.migration.transfer, plan.wanted
+        seen, before = wanted.declared, transfer.terms.seen
+        if before and (ACLS in wanted.unread_sections or not wanted.has_authorizer):
+            seen = replace(seen, acls=before.acls)
+        if before and QUOTAS in wanted.unread_sections:
+            seen = replace(seen, quotas=before.quotas)
+        transfer.terms = replace(transfer.terms, seen=seen)
+        transfer.committed = {group: own for group, own in transfer.committed.items() if group in wanted.groups}
+        transfer.recreated.update(plan.topics_that_are(Standing.MISSING, Standing.EMPTY))
+        transfer.recreated.intersection_update(plan.admitted)
+        for each in plan.lacks.values():
+            if each not in self.plan.lacks.values():
+                transfer.audience.warn(f"a switch would lack {each}")
+        self.plan, self._complete_ms[DEFINITIONS] = plan, wanted.taken_ms
+
+    def _bring_positions(self, progress: Inventory) -> None:
+        """Bring the oldest positions that were read, once the copies have all that was written before."""
+        migration, clock = self.migration, self.migration.source.clock
+        waiting = self._waiting = self._waiting or progress
+        deadline = clock.monotonic_ms() + POSITIONS_MS
+        while (marks := self._uncopied(waiting)) and clock.monotonic_ms() < deadline:
+            pause(clock, ROUND_MS // 5)
+        if blocking := stalled(self.plan, self._copied.failures):
+            self._waiting = None
+            raise CommandError(f"they wait for topic {blocking[0]}, which may have their results")
+        if marks:
+            if clock.wall_ms() - waiting.taken_ms >= LASTING_MS:
+                for sentence in holders(migration.source, marks):
+                    migration.transfer.audience.warn(f"the groups' positions wait, since {sentence}")
+            # A log that has lost offsets would never reach them again.
+            now = {each: topic.written[each.partition] for each, topic in progress.partitions()}
+            self._waiting = None if any(now.get(each, 0) < mark for each, mark in marks.items()) else waiting
+            return
+        self._waiting = None
+        if (waiting.unread_topics.keys() & self.plan.admitted) or (
+            waiting.topics.keys() - self.plan.wanted.topics.keys() - self.plan.refused.keys()
+        ):
+            return  # where a topic's results end is unknown, or it has no copy yet
+        if refusals := migration.bring_positions(migration.compare_positions(self.plan, waiting, self._copied.ends)):
+            raise CommandError("; ".join(refusals))
+        self._complete_ms[POSITIONS] = waiting.taken_ms
+
+    def _uncopied(self, waiting: Inventory) -> dict[TopicPartition, int]:
+        copied = self._copied.positions
+        return behind(waiting, {each: copied.get(each, -1) for each, _ in waiting.partitions(self.plan.admitted)})
+
+    def _show_lags(self, progress: Inventory) -> None:
+        lags, self._lags = self._lags, self.migration.lags(progress, self.plan.admitted)
+        if self._lags and self._lags != lags:
+            self.on_lag(self._lags)
+
+    @contextmanager
+    def _attempt(self, what: str) -> Iterator[None]:
+        """Turn a failure into a problem, and tell when one begins and ends."""
+        audience = self.migration.transfer.audience
+        try:
+            yield
+        except _OUTAGES as error:
+            if what not in self._problems:
+                audience.warn(f"the {what} are falling behind: {error}")
+            self._problems[what] = str(error)
+        else:
+            if self._problems.pop(what, None) is not None:
+                audience.note(f"The {what} are being brought again.")
+
+
+def _shape_of(inventory: Inventory) -> object:
+    states = {
+        name: (it.topic_id, len(it.ends), it.origin.is_filling, it.origin.is_closed)
+        for name, it in inventory.topics.items()
+    }
+    return states, set(inventory.unread_topics), set(inventory.features)

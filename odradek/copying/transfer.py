@@ -1,0 +1,223 @@
+"""Gives an Odradek cluster what an inventory has: plan, check, copy, compare, and only then open.
+
+Topics are created and marked first. The ACLs and schemas come before the records, so that nobody reads those without
+them. The positions come before the opening, so that nothing is left to do for an open topic.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from odradek.client.admin.origins import Origin, require_filling
+from odradek.cluster_file.edits import Drift, Edit, Site
+from odradek.cluster_file.model import TopicSpec
+from odradek.cluster_file.sections.topics import TopicCreation
+from odradek.copying.copier.cluster_target import ClusterTarget
+from odradek.copying.copier.marks import Opening, mark_empty, note_progress, open_copies, opened_history
+from odradek.copying.copier.rounds import Copier, CopyProgress
+from odradek.copying.copier.sides import Source, SourceTopic
+from odradek.copying.groups import FAILURES, Group, Positions, reason_of, set_positions
+from odradek.copying.inventory.checks import Refusals, check_cluster, check_registry, rollout_of
+from odradek.copying.inventory.comparison import compare
+from odradek.copying.inventory.model import Inventory
+from odradek.copying.inventory.plan import Plan, Standing, Terms
+from odradek.copying.inventory.reading import as_target, read_progress, with_definitions
+from odradek.copying.markers import commit_write_markers
+from odradek.copying.selection import Selection
+from odradek.copying.subjects import Subjects, import_subjects, read_subjects
+from odradek.copying.topics import create_copy
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.schemas.registry.admin import RegistryAdmin
+from odradek.timer.clock import pause
+
+_COMPARISONS, _LAG_MS = 8, 100
+"""How often a result is compared, and how much longer the wait for the brokers' views gets each time."""
+
+
+@dataclass(frozen=True)
+class Audience:
+    """Whom a transfer tells what it does. `warn` may get the same text many times."""
+
+    warn: Callable[[str], None]
+    note: Callable[[str], None]
+    on_change: Callable[[Drift], None]
+    on_progress: Callable[[CopyProgress], None]
+    confirm: Callable[[list[Drift]], None]
+    """Raises CommandError unless the user accepts these changes."""
+
+
+class Transfer:
+    """The target's side of a restore or a move. Its methods raise CommandError, ApiError, OSError and RegistryError.
+
+    Raises CommandError at once if a broker cannot take a copy.
+    """
+
+    def __init__(
+        self, client: ClusterClient, registry: RegistryAdmin | None, terms: Terms, audience: Audience, throttle: int = 0
+    ) -> None:
+        require_filling(client, [Origin(ZERO_UUID, may_lack=True)])
+        self.client, self.terms, self.audience, self.throttle = client, terms, audience, throttle
+        self._registry = registry
+        self._site = Site(client, adds_only=True)
+        self.refusals = Refusals()
+        self.committed: dict[Group, Positions] = {}
+        self.recreated: set[str] = set()
+        """The topics that a copier has deleted and created again."""
+        self._specs: Mapping[str, TopicSpec] = {}
+        self._accepted: set[Drift] = set()
+        self._imported: Subjects | None = None
+
+    def read_target(self, wanted: Inventory, selection: Selection | None = None) -> Inventory:
+        """Read the inventory of the target, with the selected topics or else with the wanted ones."""
+        names = frozenset(map(self.terms.name_of, wanted.topics))
+        found = read_progress(self.client, selection or Selection(names))
+        found = as_target(with_definitions(found, self.client, lambda _: None), self.client, names)
+        return replace(found, subjects=read_subjects(self._registry) if self._registry and wanted.subjects else None)
+
+    def current_terms(self) -> Terms:
+        """Return the terms with all that has been found and done so far."""
+        refusals = self.refusals
+        return replace(self.terms, failed=refusals.failed, left_out=refusals.left_out, committed=self.committed)
+
+    def plan(self, wanted: Inventory, present: Inventory) -> Plan:
+        """Compare, and have the target check each change. What it refuses is not in the plan."""
+        while True:
+            plan = compare(wanted, present, self.current_terms())
+            found = check_cluster(self._site, plan)
+            if self._registry and plan.subjects and plan.subjects != self._imported and not found.failed:
+                found.failed |= check_registry(self._registry, plan, plan.subjects)
+            if not found.failed and found.left_out.keys() <= self.refusals.left_out.keys():
+                return plan
+            self.fail(found.failed)
+            self.refusals.left_out |= found.left_out
+
+    def fail(self, failures: Mapping[str, str]) -> None:
+        """Give these topics nothing more."""
+        self.refusals.failed |= failures
+
+    def confirm(self, plan: Plan, also: Iterable[Drift] = ()) -> None:
+        """Name the differences that stay, and ask for the risky changes and these others unless they are accepted."""
+        for note in plan.notes:
+            self.audience.warn(note)
+        asked = [each for each in (*also, *(it for it in plan.drifts if it.risk)) if each not in self._accepted]
+        if asked := list(dict.fromkeys(asked)):
+            self.audience.confirm(asked)
+            self._accepted.update(asked)
+
+    def prepare(self, plan: Plan) -> Plan:
+        """Create and mark the topics, and bring their definitions. Returns the plan without those that have failed."""
+        self._specs = plan.specs
+        self._send([each for each in plan.edits if isinstance(each, TopicCreation)])
+        sources, marks = {}, {}
+        for name in plan.topics_that_are(Standing.MISSING, Standing.EMPTY, Standing.FILLING):
+            theirs, here = plan.wanted.topics[name], self.terms.name_of(name)
+            if plan.standings[name] is not Standing.FILLING or not any(plan.present.topics[here].written):
+                sources[here] = name
+                # What counts for a copy's tombstones is the time of what it is made from, and not today's.
+                marks[here] = Origin(theirs.topic_id, None, plan.wanted.taken_ms, earlier=theirs.origin.history)
+        new = {here: each for here, each in marks.items() if plan.standings[sources[here]] is not Standing.FILLING}
+        if not self.terms.is_move:
+            note_progress(self.client, {here: each for here, each in marks.items() if here not in new})
+        if failures := mark_empty(self.client, new):
+            self.fail({sources[here]: reason for here, reason in failures.items()})
+            plan = compare(plan.wanted, plan.present, self.current_terms())
+        self._define(plan)
+        return plan
+
+    def copier(self, source: Source, names: Iterable[str]) -> Copier:
+        """Return a copier to the target. The topics must have been prepared."""
+        return Copier(
+            source,
+            ClusterTarget(self.client, self.client.clock, self._create_again, self.terms.names),
+            self.client.clock,
+            names,
+            bytes_per_second=self.throttle,
+            on_progress=self.audience.on_progress,
+            warn=self.audience.warn,
+        )
+
+    def bring_positions(self, positions: Mapping[Group, Positions]) -> list[str]:
+        """Set positions. Returns what the target refuses, which later plans also know."""
+        problems = []
+        for group, changes in positions.items():
+            try:
+                set_positions(self.client, group, changes)
+                self.committed[group] = self.committed.get(group, {}) | changes
+            except FAILURES as error:
+                problems.append(f"the target refuses the positions of group {group.name}: {reason_of(error)}")
+                self.refusals.left_out["positions", group.name, ""] = problems[-1]
+        return problems
+
+    def bring_markers(self, plan: Plan) -> list[str]:
+        """Commit the markers of Spark's writes in the admitted topics. Returns what the target refuses."""
+        names = (plan.admitted - self.terms.names.keys()) & plan.present.topics.keys()
+        ids = {name: plan.present.topics[name].topic_id for name in names}
+        return [f"cannot commit {each}" for each in commit_write_markers(self.client, plan.wanted.markers, ids)]
+
+    def settle(self, wanted: Inventory) -> Plan:
+        """After the records: bring the positions and all that is left, and return the last comparison."""
+        for attempt in range(_COMPARISONS):
+            plan = self.plan(wanted, self.read_target(wanted))
+            self.confirm(plan)
+            if not plan.differences or (attempt > 1 and not (plan.edits or plan.positions)):
+                break
+            self._define(plan)
+            self.bring_positions(plan.positions)
+            pause(self.client.clock, attempt * _LAG_MS)
+        for problem in self.bring_markers(plan):
+            plan.hold({each.topic for each in wanted.markers} & plan.admitted, problem)
+        return plan
+
+    def open(self, plan: Plan, *, may_lack: bool) -> dict[str, str]:
+        """Open the topics in which the last comparison has found no difference. Returns why the others are not open."""
+        openings, sources, now_ms = {}, {}, self.client.clock.wall_ms()
+        for name in sorted(plan.admitted - plan.differences.keys()):
+            theirs, here = plan.wanted.topics[name], self.terms.name_of(name)
+            ours, sources[here] = plan.present.topics[here], name
+            earlier = opened_history(ours.origin, ours.topic_id, theirs.ends, theirs.origin.history)
+            complete_ms = min(now_ms, plan.wanted.taken_ms)
+            origin = Origin(theirs.topic_id, theirs.ends, complete_ms, (), may_lack, theirs.new_starts, earlier)
+            openings[here] = Opening(origin, ours.written)
+        failures = {sources[here]: reason for here, reason in open_copies(self.client, openings).items()}
+        return plan.refused | plan.differences | failures
+
+    def copy_whole(self, plan: Plan, source: Source) -> dict[str, str]:
+        """Carry out the plan for a source that does not change, and open the topics. Returns why some are not open."""
+        self.confirm(plan)
+        plan = self.prepare(plan)
+        if not plan.admitted:
+            return plan.refused
+        copier = self.copier(source, plan.admitted.difference(plan.topics_that_are(Standing.GAPPED)))
+        has_gap = any(each.new_starts for each in plan.wanted.topics.values())
+        copier.catch_up(closing=not has_gap)
+        self.fail(plan.refused | copier.failures)
+        if has_gap:  # one batch will stand for the last offsets and the gap
+            ids = {name: topic.topic_id for name, topic in copier.topics.items()}
+            checked = {
+                name: Origin(it, None, plan.wanted.taken_ms, copier.checked_ends(name)) for name, it in ids.items()
+            }
+            note_progress(self.client, {self.terms.name_of(name): each for name, each in checked.items()})
+        return self.open(self.settle(plan.wanted), may_lack=True)
+
+    def _define(self, plan: Plan) -> None:
+        self._send([each for each in plan.edits if not isinstance(each, TopicCreation)])
+        new_subjects = [each for each in plan.drifts if each.kind == "subject"]
+        if self._registry and plan.subjects and (new_subjects or plan.subjects != self._imported):
+            import_subjects(self._registry, plan.subjects)
+            self._imported = plan.subjects
+            for each in new_subjects:
+                self.audience.on_change(each)
+
+    def _send(self, edits: Sequence[Edit]) -> None:
+        if edits:
+            (rollout := rollout_of(self._site, edits)).carry_out(self.audience.on_change)
+            for note in rollout.findings.notes:
+                self.audience.warn(note)
+
+    def _create_again(self, topic: SourceTopic) -> None:
+        spec = self._specs[topic.name]
+        self.recreated.add(topic.name)
+        name = self.terms.name_of(topic.name)
+        create_copy(self.client, name, len(topic.ends), spec.replication_factor or 1, spec.configs or {})
