@@ -479,6 +479,19 @@ class TestOnOdradek(OnEveryBroker):
         logins = (root, site.as_user(tmp_path, "hardened", "h"))
         assert [each.changes(text % (8192, rights), **secrets)[0][4] for each in logins] == [True, False]
 
+    def test_the_short_forms_suffice_for_a_copy_that_may_not_read_its_target(self, site, root, tmp_path):
+        root.ensure(
+            """
+            topics: {letters: , replayed: {partitions: 6}}
+            users: {replayer: {password: {env: R}, consumes: {topics: letters}, produces: replayed}}
+            """,
+            environment={"R": "r"},
+        )
+        for topic in ("letters", "replayed"):
+            assert root.run("produce", topic, "--key-separator=:", stdin=b"k:v\n").code == 0
+        done = site.as_user(tmp_path, "replayer", "r").run("copy", "letters", "replayed")
+        assert (done.code, done.err) == (0, ""), done
+
     def test_a_host_that_no_client_can_have_is_named(self, root):
         text = "users: {far: {acls: [{topic: t, operations: all, permission: deny, host: '%s'}]}}"
         assert "write 2001:db8:0:0:0:0:0:1" in root.apply(text % "2001:db8::1", "--dry-run").err

@@ -250,6 +250,8 @@ def test_one_warning_about_doubtful_timestamps(cluster, stamp, configs, expected
     options = ("--input", "json") if is_json else ("--timestamp", str(timestamp))
     done = produce(cluster, topic, *options, "-k", "k", "--json", stdin=f"{line}\n".encode() * 3)
     assert (done.code, done.json[0]["records"], done.err.count("\n")) == (0, 3, bool(expected)), done
+    if cluster.brokers[0].kind == "kafka" and not configs and expected == ["looks like seconds"]:
+        expected = [*expected, "past the retention"]  # its default retention counts only from the timestamps
     assert re.findall(r"looks like \w+|past the retention", done.err) == expected
     assert not expected or ("line 1: the timestamp" if is_json else "--timestamp") in done.err
 
