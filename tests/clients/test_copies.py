@@ -17,8 +17,10 @@ import confluent_kafka
 import kafka as kafka_python
 import pytest
 
+from odradek.client.admin.origins import Origin
 from odradek.copying.copier.cluster_source import ClusterSource
 from odradek.copying.copier.cluster_target import ClusterTarget
+from odradek.copying.copier.marks import Opening, open_copies
 from odradek.copying.copier.rounds import Copier
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.stored_checks import gap_batch, is_gap
@@ -116,8 +118,10 @@ def copy(cluster, name):
         target = ClusterTarget(client, CLOCK, create, {source: name + "-copy"})
         copier = Copier(ClusterSource(client), target, CLOCK, [source])
         copier.catch_up(closing=True)
-        assert (copier.failures, target.open(copier.topics.values())) == ({}, [])
-    return copier.ends[source, 0]
+        assert not copier.failures
+        ends = (copier.ends[source, 0],)
+        assert not open_copies(client, {name + "-copy": Opening(Origin(copier.topics[source].topic_id, ends), ends)})
+    return ends[0]
 
 
 def damage_and_repair(cluster, topics):

@@ -5,10 +5,6 @@ import json
 import pytest
 
 from odradek.client.admin.origins import Origin, write_origin
-from odradek.cluster_file.additions import add_missing
-from odradek.cluster_file.export import read_cluster
-from odradek.cluster_file.reading import parse_text
-from odradek.cluster_file.writing import to_text
 from odradek.network.client.connection_pool import ConnectionPool
 from tests.support.cluster_files import RISKY, guarded
 from tests.support.polling import eventually
@@ -305,32 +301,6 @@ class OnEveryBroker:
         assert root.exported().groups == {"patient": {"consumer.session.timeout.ms": "50000"}}
         root.ensure("groups: {patient: {configs: }}")
         assert root.exported().groups == {}
-
-    def test_additions_change_and_remove_nothing(self, site, root):
-        root.ensure("""
-            topics: {had: {partitions: 1, configs: {retention.ms: 1h, segment.ms: 1h}}}
-            users: {added: {produces: had, quotas: {producer_byte_rate: 1000}}}
-            """)
-        text = """
-            topics:
-              had: {partitions: 5, configs: {retention.ms: 2h, segment.jitter.ms: 5}}
-              got: {replication-factor: 3, configs: {min.insync.replicas: 2, vendor.setting: "1"}}
-            users:
-              added: {password: {env: X}, produces: got, quotas: {producer_byte_rate: 9, consumer_byte_rate: 9}}
-            """
-        wanted, warnings = parse_text(root.write(text).read_text(), "source"), []
-        with site.cluster.client() as client:
-            assert len(add_missing(client, wanted, warn=warnings.append)) == 4
-            assert add_missing(client, wanted, warn=lambda _: None) == []
-            found = read_cluster(client, ["had", "got"], in_effect=["cleanup.policy"], warn=warnings.append)
-        assert warnings == ["topic got: the config vendor.setting is left out, because the cluster does not know it"]
-        assert found.topics["got"].configs == {"min.insync.replicas": "1", "cleanup.policy": "delete"}
-        assert found.topics["had"].partitions == 1
-        assert found.topics["had"].configs.items() > {"retention.ms": "3600000", "segment.jitter.ms": "5"}.items()
-        assert {rule.name for rule in found.only_topics(["had", "got"]).acls["User:added"]} == {"had", "got"}
-        assert found.quotas["added", None, None] == {"producer_byte_rate": 1000, "consumer_byte_rate": 9}
-        assert "added" not in found.users
-        assert parse_text(to_text(found), "copy").acls == found.acls
 
     def test_an_export_notices_a_first_config_acl_or_quota(self, root):
         root.ensure("{topics: {untouched: }, users: {idle: {password: {env: I}}}}", environment={"I": "i"})

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 
 import odradek
@@ -18,15 +18,15 @@ from odradek.copying.settings import settings_of
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.timer.clock import SystemClock
-from tests.cluster.test_migrate import SECURED
 from tests.operations.pages import blocks_in, fenced, page_text
 from tests.support import commands, wire
-from tests.support.backups import backup, content, transact
+from tests.support.backups import backup, content, earlier_by, transact
 from tests.support.cluster import python_environment
 from tests.support.polling import eventually
 
 PAGE = "backup-and-restore.md"
 DAY_MS = 86_400_000
+SECURED = {"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "allow.everyone.if.no.acl.found": "true"}
 
 
 @pytest.fixture(scope="module")
@@ -130,13 +130,13 @@ def test_a_recreated_topic_leaves_earlier_runs_until_keep_deletes_them(cluster, 
         (2, True),
         (3, False),
     ]
-    run("create", "--exclude", "copy1", "--exclude", "copy2", "--keep", 1)
+    run("create", "--exclude", "copy1", "--exclude", "copy2", "--keep", 1, "--hold-days", 0)
     assert [(each["run"], each["added"]) for each in run("list", "--output", "json").json] == [(4, 0)]
     assert len(list(tmp_path.rglob("*.log"))) == 1
     run("check")
 
 
-def test_a_topic_with_other_records_fails_alone_and_a_group_with_members_stays(cluster, client, run):
+def test_a_topic_with_other_records_fails_alone_and_a_group_with_members_is_not_moved(cluster, client, run):
     for name in ("used", "orders"):
         cluster.create_topic(name)
         cluster.produce(name, "a", "b")
@@ -159,18 +159,17 @@ def test_a_topic_with_other_records_fails_alone_and_a_group_with_members_stays(c
 
 
 @pytest.mark.parametrize("exists", [False, True])
-def test_a_retention_that_would_delete_the_records_is_withheld(cluster, client, run, exists):
+def test_a_retention_that_would_delete_the_records_is_lengthened(cluster, client, run, exists):
     cluster.create_topic("orders", config={"retention.ms": DAY_MS, "segment.ms": DAY_MS})
-    producer = Producer(cluster.client_config)
-    producer.produce("orders", b"old", timestamp=wire.now_ms() - 3 * DAY_MS)
-    assert not producer.flush(30)
-    run("create")
+    cluster.produce("orders", "old", timestamp=wire.now_ms() - 3 * DAY_MS - DAY_MS // 2)
+    with earlier_by(3 * DAY_MS - 60_000):
+        run("create")
     cluster.reset()
     if exists:
         cluster.create_topic("orders", config={"retention.ms": 2 * DAY_MS, "segment.ms": 2 * DAY_MS})
     days = DAY_MS * (1 + exists)
-    assert f"topic orders: retention.ms={days} is withheld, because it would delete" in run("restore").err
-    assert settings_of(client, "orders").own == {"retention.ms": "-1", "segment.ms": str(days)}
+    assert f"`odradek configs set --topic orders retention.ms={days}`" in run("restore").err
+    assert settings_of(client, "orders").own == {"retention.ms": str(4 * DAY_MS), "segment.ms": str(days)}
     cluster.apply_retention("orders")
     assert [each.value for each in cluster.consume("orders")] == [b"old"]
 
@@ -194,7 +193,7 @@ def test_an_open_transaction_is_named_and_left_out(cluster, run):
     producer.begin_transaction()
     producer.produce("orders", b"open")
     assert not producer.flush(30)
-    assert "holds back orders-0 at offset 3" in run("create").err
+    assert "holds back orders-0 at offset 3" in run("create", "--transaction-wait-ms", 0, code=1).err
     producer.abort_transaction(30)
     assert [each["end_offset"] for each in run("list", "--run", 1, "--output", "json").json] == [3]
 
@@ -332,7 +331,7 @@ def test_a_secured_cluster_is_destroyed_and_restored_without_java(tmp_path, monk
         admin, registry = Operator(new, tmp_path), SchemaRegistryClient(new.schema_registry.client_config)
         admin(next(blocks_in(page_text(PAGE, "Restoring one topic"))).lines[0])
         assert (registry.get_subjects(), "carol" in admin("odradek acls list").stdout) == (["orders-value"], False)
-        assert "`odradek users set`: carol" in admin(fenced(page_text(PAGE, "Recovering"), "sh")).stderr
+        assert "the SCRAM passwords of carol;" in admin(fenced(page_text(PAGE, "Recovering"), "sh")).stderr
         assert content(new.client_config, "orders") == content(new.client_config, "orders-again") == records
         assert new.committed("billing", "orders") == {0: 6, 1: 6}
         assert admin("odradek acls list").stdout == acls

@@ -6,6 +6,7 @@ from odradek.copying.copier import cluster_source
 from odradek.copying.copier.cluster_source import ClusterSource, tails
 from odradek.copying.copier.rewriting import committed
 from odradek.copying.copier.rounds import Copier
+from odradek.copying.results import holders
 from odradek.log.errors import CorruptRecordError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import Connection
@@ -33,16 +34,16 @@ def test_only_committed_records_are_copied_and_an_open_transaction_is_named(clus
         producer.produce(topic.name, value, partition=0)
         producer.flush(30)
         end(30)
-    source, target, copier = copier_of(client, topic.name, "missing")
+    _, target, copier = copier_of(client, topic.name, "missing")
     copier.catch_up()
     assert list(copier.failures) == ["missing"]
     assert "UNKNOWN_TOPIC_OR_PARTITION" in copier.failures["missing"]
     assert values_in(target, topic.first) == [(0, b"a")]
-    assert source.open_transactions() == [f"the open transaction {name} holds back {topic.first} at offset 4"]
+    assert holders(client, {topic.first: 5}) == [f"the open transaction {name} holds back {topic.first} at offset 4"]
     producer.commit_transaction(30)
     eventually(lambda: copier.catch_up(closing=True) or copier.ends[topic.first] == 6)
     assert values_in(target, topic.first) == [(0, b"a"), (4, b"c")]
-    assert source.open_transactions() == []
+    assert holders(client, {topic.first: 5}) == []
 
 
 def test_a_copy_follows_a_new_leader_and_resumes(client, topic):

@@ -6,7 +6,9 @@ from odradek.client.admin.origins import Origin, read_origins
 from odradek.client.admin.topics import create_topic
 from odradek.copying.copier.cluster_source import ClusterSource, tails
 from odradek.copying.copier.cluster_target import ClusterTarget
+from odradek.copying.copier.marks import Opening, open_copies
 from odradek.copying.copier.rounds import Copier
+from odradek.copying.copier.sides import Staleness
 from odradek.log.records.stored_checks import gap_batch
 from odradek.log.topic_partition import TopicPartition
 from tests.support import wire
@@ -51,15 +53,17 @@ def test_a_copy_is_resumed_grown_and_opened_at_its_ends(cluster, client, topic):
     fill(cluster, topic, 6, copied(6, 7), gap_batch(8, 9))
     wire.call(broker, start_request(topic, 1), 2)
     cluster.add_partitions(topic, 3)
-    copier, target = copier_of(client, topic)
+    copier = copier_of(client, topic)[0]
     copier.catch_up(closing=True)
-    assert (copier.failures, target.open(copier.topics.values())) == ({}, [])
-    assert read_origins(client, [copy]) == {copy: Origin(client.topic(topic).topic_id, (9, 0, 0))}
+    assert (copier.failures, list(copier.ends.values())) == ({}, [9, 0, 0])
+    origin = Origin(client.topic(topic).topic_id, (9, 0, 0))
+    assert open_copies(client, {copy: Opening(origin, (9, 0, 0))}) == {}
+    assert read_origins(client, [copy]) == {copy: origin}
     assert (wire.list_offset(broker, copy, -2).offset, stored_offsets(broker, copy)) == (1, [0, 1, 4, 6, 7])
     assert wire.produce(broker, copy, wire.batch([b"9"])).base_offset == 9
     again = copier_of(client, topic)[0]
     again.catch_up()
-    assert "has been opened" in again.failures[topic]
+    assert "no longer being filled" in again.failures[topic]
 
 
 def test_a_copy_begins_where_its_source_does(cluster, client, topic):
@@ -75,7 +79,7 @@ def test_a_copy_begins_where_its_source_does(cluster, client, topic):
 def test_a_discarded_copy_is_made_anew(cluster, client, topic):
     copier, target = copier_of(client, topic)
     copier.catch_up()
-    target.discard(copier.topics[topic], [0])
+    target.discard(copier.topics[topic], {0: Staleness("is outdated")})
     assert [each.end for each in target.prepare([copier.topics[topic]])[topic]] == [0, 0]
 
 
@@ -89,7 +93,7 @@ def test_a_topic_that_is_in_the_way_is_left_as_it_is(cluster, client, topic, obs
     before = read_origins(client, [copy]), stored_offsets(cluster.brokers[0], copy)
     copier = copier_of(client, topic)[0]
     copier.catch_up()
-    assert obstacle in copier.failures[topic]
+    assert (obstacle if obstacle == "other records" else "no longer being filled") in copier.failures[topic]
     assert (read_origins(client, [copy]), stored_offsets(cluster.brokers[0], copy)) == before
 
 

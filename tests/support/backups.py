@@ -1,7 +1,11 @@
 """Runs `odradek backup`, and reads what a consumer sees of a topic."""
 
+import contextlib
+from unittest import mock
+
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
+from odradek.timer.clock import SystemClock
 from tests.support import commands, wire
 
 
@@ -9,6 +13,14 @@ def backup(servers, *arguments, code=0):
     done = commands.run("backup", *map(str, arguments), *(("-b", servers) if servers else ()))
     assert done.code == code, done.err
     return done
+
+
+@contextlib.contextmanager
+def earlier_by(age_ms):
+    """The commands in the block take the time to be so much earlier, or later if it is negative."""
+    wall_ms = SystemClock.wall_ms
+    with mock.patch.object(SystemClock, "wall_ms", lambda clock: wall_ms(clock) - age_ms):
+        yield
 
 
 def content(config, topic):

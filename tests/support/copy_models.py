@@ -119,7 +119,6 @@ class ModelCopy:
             assert not batch.is_transactional
             assert not batch.is_control
             follows_gap = self.end > self.start and not self.batches[-1].record_count
-            assert batch.record_count or not follows_gap
             is_widest = not batch.record_count and batch.last_offset_delta == 2**31 - 1
             assert batch.base_offset == self.end or (batch.base_offset > self.end and (follows_gap or is_widest))
             self.batches.append(batch)
@@ -129,6 +128,18 @@ class ModelCopy:
     def tail(self):
         last = [mark_of(each) for each in self.batches if each.record_count and each.next_offset > self.start]
         return Tail(self.start, self.end, last[-1] if last else None)
+
+
+class CopySource:
+    """Reads the copies of a `ModelTarget` back."""
+
+    def __init__(self, copies):
+        self._copies = copies
+
+    def read(self, ranges, dropped, *, is_probe=False):
+        for partition, wanted in ranges.items():
+            data = b"".join(each.view for each in self._copies[partition].batches)
+            yield [committed(partition, data, (), wanted)[0]]
 
 
 class ModelTarget:
@@ -153,6 +164,9 @@ class ModelTarget:
         self.step()
         self.discarded.append(topic.name)
         self.copies = {each: copy for each, copy in self.copies.items() if each.topic != topic.name}
+
+    def as_source(self):
+        return CopySource(self.copies)
 
     def move_starts(self, starts):
         for partition, start in starts.items():

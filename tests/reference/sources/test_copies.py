@@ -51,8 +51,8 @@ def commit(source, topic, producer):
 
 def test_a_backup_is_restored_exactly(source, target, busy, tmp_path):
     (topic, producer), place = busy, tmp_path / "backup"
-    held = run("backup", "create", str(place), "--topic", topic, "-b", source.bootstrap)
-    assert "open transaction" in held.err
+    held = run("backup", "create", str(place), "--topic", topic, "--transaction-wait-ms", "0", "-b", source.bootstrap)
+    assert (held.code, "open transaction" in held.err) == (1, True), held.err
     commit(source, topic, producer)
     ok(source, "backup", "create", place, "--topic", topic)
     ok(target, "backup", "restore", place)
@@ -61,7 +61,7 @@ def test_a_backup_is_restored_exactly(source, target, busy, tmp_path):
 
 def test_a_move_waits_for_the_open_transaction_and_is_exact(source, target, busy):
     topic, producer = busy
-    held = migrate(source, target, topic, "--finish")
+    held = migrate(source, target, topic, "--finish", "--transaction-wait-ms", "0")
     assert (held.code, "open transaction" in held.err) == (1, True), held.err
     commit(source, topic, producer)
     done = migrate(source, target, topic, "--finish")

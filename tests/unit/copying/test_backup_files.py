@@ -4,15 +4,17 @@ import contextlib
 import json
 import random
 from concurrent.futures import Executor, Future
+from dataclasses import replace
 
 import pytest
 
 from odradek.client.errors import CommandError
 from odradek.copying.backup import files_target
-from odradek.copying.backup.catalog import CATALOG, CatalogWriter, RunEntry, outdated_runs, read_catalog, read_run
+from odradek.copying.backup.catalog import CATALOG, CatalogWriter, RunEntry, read_catalog, read_run
 from odradek.copying.backup.checking import BackupCheck
 from odradek.copying.backup.files_source import FilesSource
 from odradek.copying.backup.files_target import FilesTarget
+from odradek.copying.backup.keeping import decide
 from odradek.copying.copier.rounds import Copier
 from odradek.log.remote.store.interface import Damaged, StoreError
 from odradek.log.tools.verify import Severity, Verifier
@@ -46,7 +48,7 @@ def writer_of(store, clock=None):
 
 def back_up(store, source, keep=None, writer=None):
     writer, clock = writer or writer_of(store), HastyClock()
-    run = writer.latest()
+    run = replace(writer.latest(source.topics), cluster="topics: {}")
     target = FilesTarget(store, Inline(), clock, writer.number, run.topics, lambda: writer.save_progress(run))
     copier = Copier(source, target, clock, source.topics)
     copier.catch_up()
@@ -54,9 +56,9 @@ def back_up(store, source, keep=None, writer=None):
     for name, topic in copier.topics.items():
         for saved, end in zip(run.topics[name].partitions, topic.ends, strict=True):
             saved.end = end
-    writer.commit(run, RunEntry(writer.number, 0, "c", 0, 0, target.added_bytes))
+    writer.commit(run, RunEntry(writer.number, 0, "c", 0, 0, target.added_bytes, selected=[]))
     if keep:
-        writer.delete_runs(outdated_runs(writer.catalog.runs, "c", keep))
+        writer.keep_only(decide(store, writer.catalog.runs, keep, source.topics, 0, 0).runs)
     writer.release()
     return writer.catalog.runs[-1]
 
@@ -183,7 +185,7 @@ def test_a_writer_that_was_taken_for_dead_lists_and_deletes_nothing():
     source.topics["a"][0].append()
     entry = back_up(store, source)
     before = dict(store.objects)
-    for act in (lambda: stalled.delete_runs([1]), lambda: back_up(store, source, writer=stalled)):
+    for act in (lambda: stalled.keep_only([]), lambda: back_up(store, source, writer=stalled)):
         with pytest.raises(CommandError, match="another run is writing"):
             act()
     assert before.items() <= store.objects.items()
@@ -191,11 +193,10 @@ def test_a_writer_that_was_taken_for_dead_lists_and_deletes_nothing():
 
 
 def test_keep_counts_only_whole_runs_of_the_same_cluster():
-    def entry(number, cluster="new", **more):
-        return RunEntry(number, 0, cluster, 0, 0, 0, **more)
-
-    runs = [entry(1, "lost"), entry(2), entry(3), entry(4, failures={"a": "denied"}), entry(5, lacks=["g"]), entry(6)]
-    assert [outdated_runs(runs, "new", keep) for keep in (1, 2, 3, 4)] == [[2, 3, 4, 5], [2], [], []]
+    store, source = MemoryStore(), source_of("a")
+    changes = [{"cluster_id": "lost"}, {}, {}, {"failures": {"b": "denied"}}, {"lacks": ["g"]}, {}]
+    runs = [replace(back_up(store, source), **each) for each in changes]
+    assert [decide(store, runs, keep, ["a"], 0, 0).deleted for keep in (1, 2, 3, 4)] == [[2, 3, 4, 5], [2], [], []]
 
 
 def test_keep_leaves_foreign_files_alone():
@@ -207,7 +208,7 @@ def test_keep_leaves_foreign_files_alone():
 
 @pytest.mark.parametrize(
     ("data", "message"),
-    [(json.dumps({"format": 2}).encode(), "has format 2"), (b"{", "damaged"), (b"[]", "damaged"), (None, "has lost")],
+    [(json.dumps({"format": 3}).encode(), "has format 3"), (b"{", "damaged"), (b"[]", "damaged"), (None, "has lost")],
 )
 def test_nothing_is_written_without_a_readable_catalog(data, message):
     store = MemoryStore()
