@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Literal
 
 import click
@@ -21,7 +22,7 @@ from odradek.spark_jobs.connector.reading.tasks import tasks
 from odradek.spark_jobs.driver.batches import with_defaults
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import Files
-from odradek.spark_jobs.jobs.table import checkpoint_name
+from odradek.spark_jobs.jobs.table import ROLLBACK_ADVICE, checkpoint_name
 from odradek.spark_jobs.options.checks import OptionError
 from odradek.spark_jobs.options.read import ReadOptions
 from odradek.spark_jobs.schemas.decoding import asks_for_decimals
@@ -79,7 +80,7 @@ def read_history(
     for name in options:
         if name.lower().startswith(_NOT_ALLOWED):
             raise OptionError(f"option {name} is not valid in read_history; filter the DataFrame instead")
-    read = ReadOptions.parse(with_defaults(options), streaming=False)
+    read = replace(ReadOptions.parse(with_defaults(options), streaming=False), rollback_advice=ROLLBACK_ADVICE)
     is_decimal = asks_for_decimals(json_integers)
     values: Decoding = RawValues() if json_schema is None else JsonValues(json_schema, is_decimal)
     if registry is not None:

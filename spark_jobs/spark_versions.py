@@ -39,17 +39,17 @@ REPEATING_TRIGGER = "odradek.internal.repeating.trigger"
 """The option by which a checked start tells a source that its query does not end after one batch."""
 
 
-def check_rate_limits(maximum: int | None, minimum: int | None, is_repeating: bool) -> None:
+def check_rate_limits(limiting_option: str | None, minimum: int | None, is_repeating: bool) -> None:
     """Raise OptionError for a stream's limits that this Spark cannot honour.
 
     Without admission control, `availableNow` and `once` end a query after one batch, however little it was allowed. So
-    the maximum is taken only where the trigger is known to repeat.
+    a maximum is taken only where the trigger is known to repeat.
     """
     if minimum is not None:
         require_admission_control("minOffsetsPerTrigger")
-    if maximum is not None and not is_repeating and not HAS_ADMISSION_CONTROL:
+    if limiting_option is not None and not is_repeating and not HAS_ADMISSION_CONTROL:
         raise OptionError(
-            f"option maxOffsetsPerTrigger needs Spark 4.2 or newer, and this is {pyspark.__version__}, where it works "
+            f"option {limiting_option} needs Spark 4.2 or newer, and this is {pyspark.__version__}, where it works "
             "only with the default or a processingTime trigger, after register(spark), and without Spark Connect. Use "
             'such a trigger (--every for a built-in job), remove the option, upgrade Spark, or use format("kafka")'
         )
@@ -125,6 +125,7 @@ if TYPE_CHECKING:
     from pyspark.sql.streaming.datasource import (
         ReadAllAvailable,
         ReadLimit,
+        ReadMaxBytes,
         ReadMaxRows,
         ReadMinRows,
         SupportsTriggerAvailableNow,
@@ -139,10 +140,10 @@ else:
     GreaterThan, GreaterThanOrEqual, LessThan, LessThanOrEqual = _classes(
         datasource.__name__, (4, 1), "GreaterThan GreaterThanOrEqual LessThan LessThanOrEqual"
     )
-    ReadLimit, ReadAllAvailable, ReadMaxRows, ReadMinRows, SupportsTriggerAvailableNow = _classes(
+    ReadLimit, ReadAllAvailable, ReadMaxBytes, ReadMaxRows, ReadMinRows, SupportsTriggerAvailableNow = _classes(
         "pyspark.sql.streaming.datasource",
         (4, 2),
-        "ReadLimit ReadAllAvailable ReadMaxRows ReadMinRows SupportsTriggerAvailableNow",
+        "ReadLimit ReadAllAvailable ReadMaxBytes ReadMaxRows ReadMinRows SupportsTriggerAvailableNow",
     )
 
     if VERSION >= (4, 1):
@@ -175,6 +176,7 @@ __all__ = [
     "Not",
     "ReadAllAvailable",
     "ReadLimit",
+    "ReadMaxBytes",
     "ReadMaxRows",
     "ReadMinRows",
     "SupportsTriggerAvailableNow",

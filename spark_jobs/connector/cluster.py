@@ -14,10 +14,13 @@ from odradek.client.routing import Failure, is_retriable, leader_of
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import BrokerAddress, TopicMetadata
+from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.spark_jobs.connector.kept_clients import clients
 from odradek.spark_jobs.connector.offsets.group_offsets import COMMIT_TIMEOUT_MS, GroupCommits, committed_offsets
+from odradek.spark_jobs.connector.offsets.resolve import earliest
+from odradek.spark_jobs.connector.offsets.sizes import Sample
 from odradek.spark_jobs.options.connection import required_bootstrap
 from odradek.spark_jobs.options.read import EARLIEST, LATEST, Partition, ReadOptions
 from odradek.spark_jobs.workers.contact import Contact
@@ -136,7 +139,19 @@ class ClusterMetadata:
         """Return the origins of those topics that are copies. Raises ApiError and OSError."""
         from odradek.client.admin.origins import read_origins  # no task needs it
 
-        return read_origins(self.client, topics)
+        try:
+            return read_origins(self.client, topics)
+        except UnsupportedVersion:  # a service that has no configs to describe
+            return {}
+
+    def samples(self, starts: Mapping[Partition, int]) -> dict[Partition, list[Sample]]:
+        """Return adjacent samples from each of these offsets on. A partition that cannot be read is left out."""
+        from odradek.spark_jobs.connector.sampler import fetch_samples  # no task needs it
+
+        timeout_ms = min(self._options.poll_timeout_ms, self._options.client.request_timeout_ms)
+        found, out_of_range = fetch_samples(self.client, self._clock, starts, timeout_ms)
+        firsts = earliest(self, out_of_range, tolerate_missing=True) if out_of_range else {}
+        return found | {each: [Sample(starts[each], at, 0)] for each, at in firsts.items() if at > starts[each]}
 
     def missing(self, partitions: Iterable[Partition], topic_ids: Mapping[str, bytes]) -> set[Partition]:
         """Return the partitions that do not exist, or whose topic no longer has the given id.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import re
+import traceback
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
@@ -31,6 +32,10 @@ OPEN_TRANSACTION_WAIT_MS = 16 * 60_000
 _POLL_MS = 500
 _MEANWHILE_SECONDS = 10
 _TOTALS, _ERROR = "odradek-totals.json", "odradek-error.txt"
+_MEMORY_ADVICE = (
+    "Give it more with --conf spark.driver.memory=4g (on a cluster, spark.executor.memory). For table, archive and "
+    "mirror, you can also take smaller batches with --option maxBytesPerTrigger=16m"
+)
 _STREAMING_LOGGER = "org.apache.spark.sql.execution.streaming"
 
 
@@ -183,6 +188,8 @@ def reported_errors() -> Iterator[None]:
     except SubscriptionError as error:
         raise _unreadable(str(error)) from None
     except Exception as error:
+        if (cause := _jvm_failure(error)) is not None:
+            raise click.ClickException(f"{cause}. {_MEMORY_ADVICE}") from None
         if not type(error).__module__.startswith("pyspark.errors"):
             raise
         if missing := re.search(rf"\b{SubscriptionError.__name__}: (.+)", str(error)):  # raised in a worker of Spark
@@ -193,6 +200,26 @@ def reported_errors() -> Iterator[None]:
             raise click.ClickException(f"cannot write the records: {refused[1]}") from None
         lines = str(error).partition("JVM stacktrace:")[0].splitlines()
         raise click.ClickException("\n".join(each for each in lines if not each.startswith("\tat ")).strip()) from None
+
+
+def _jvm_failure(error: BaseException) -> str | None:
+    """Say whether the JVM lacked memory or has ended. The cleanup after such an error fails too, and so hides it."""
+    chain = [error]
+    while (earlier := chain[-1].__context__) is not None:
+        chain.append(earlier)
+    if any("java.lang.OutOfMemoryError" in _text_of(each) for each in chain):
+        return "Spark has run out of memory"
+    callers = (frame.f_globals["__name__"] for frame, _ in traceback.walk_tb(error.__traceback__))
+    if isinstance(error, ConnectionError) and any(name.startswith("py4j.") for name in callers):
+        return "Spark's JVM has ended, as it does when it runs out of memory"
+    return None
+
+
+def _text_of(error: BaseException) -> str:
+    try:
+        return str(error)
+    except Exception:  # Py4J asks the JVM for the text
+        return ""
 
 
 def _unreadable(reason: str) -> click.ClickException:

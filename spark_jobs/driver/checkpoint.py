@@ -6,9 +6,11 @@ import json
 import uuid
 
 from odradek.platform.chance import SystemChance, random_uuid
+from odradek.spark_jobs.connector.cluster import ClusterMetadata
+from odradek.spark_jobs.connector.copies import on_copies
 from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.driver.session import Files
-from odradek.spark_jobs.options.read import Partition
+from odradek.spark_jobs.options.read import Partition, ReadOptions
 
 
 class Checkpoint:
@@ -41,6 +43,16 @@ class Checkpoint:
         """The end of a planned batch."""
         # The lines are the format's version, the batch's metadata, and the offsets of the only source.
         return Position.parse(json.loads(self.files.read(f"{self.name}/offsets/{batch}").splitlines()[2]))
+
+    def starts(self, batch: int, options: ReadOptions) -> dict[Partition, int]:
+        """The offsets at which a planned batch begins. A partition of a new or recreated topic has none."""
+        until = self.position(batch)
+        since = self.position(batch - 1) if batch else Position(until.query_start or {}, until.topic_ids)
+        if not until.topic_ids.items() <= since.whole().topic_ids.items():
+            with ClusterMetadata(options) as cluster:
+                cluster.partitions(options, tolerate_missing=True)
+                since = on_copies(since, cluster, options)
+        return {each: at for each, at in since.offsets_valid_in(until).items() if each in until.offsets}
 
     def reached(self) -> Position | None:
         """The end of the last completed batch, or else the start of batch 0. None if that is missing or damaged."""

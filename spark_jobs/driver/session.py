@@ -343,6 +343,11 @@ def class_is_there(spark: Any, name: str) -> bool:
     return bool(getattr(spark._jvm, "org.apache.spark.util.Utils").classIsLoadable(name))
 
 
+def heap_bytes(spark: Any) -> int:
+    """The most memory that the driver's JVM may use."""
+    return int(getattr(spark._jvm, "java.lang.Runtime").getRuntime().maxMemory())
+
+
 class Files:
     """Files below a base path, through Hadoop's file systems: local, HDFS, object stores."""
 

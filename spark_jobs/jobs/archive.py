@@ -12,6 +12,7 @@ import functools
 import json
 import re
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -25,9 +26,17 @@ from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import F, Files, Launch, kafka_options, say, spark_options, topic_options
 from odradek.spark_jobs.jobs.backup.archive_origins import correct_path, file_name, misplaced_topics
 from odradek.spark_jobs.jobs.backup.keeper import Keeper, complete_schemas, keep_schemas
-from odradek.spark_jobs.jobs.backup.progress import CHECKPOINT, STATE, note_position, resume
+from odradek.spark_jobs.jobs.backup.lives import LIFE, in_current_lives, surviving, with_life
+from odradek.spark_jobs.jobs.backup.progress import (
+    CHECKPOINT,
+    STATE,
+    note_position,
+    noted_lives,
+    noted_position,
+    resume,
+)
 from odradek.spark_jobs.jobs.registry_options import context_option, registry_options
-from odradek.spark_jobs.jobs.sizing import open_for_topics
+from odradek.spark_jobs.jobs.sizing import fit_stream, open_for_topics
 from odradek.spark_jobs.options.read import ReadOptions
 from odradek.spark_jobs.tables.formats.delta import COLUMNS, LOG, DeltaArchive
 from odradek.spark_jobs.tables.jars.selection import with_jars
@@ -41,6 +50,10 @@ PARQUET, DELTA = "parquet", "delta"
 SMALL_BYTES = 32 * 1024 * 1024
 # A legal topic name, which Spark reads from a directory's name as null.
 _NULL_PARTITION = "__HIVE_DEFAULT_PARTITION__"
+_ROLLBACK_ADVICE = {
+    PARQUET: "For an archive without the records that the copy lacks, start a new one",
+    DELTA: "To drop the records that the copy lacks instead, roll the archive back to a version without them",
+}
 
 
 class Archive:
@@ -124,7 +137,8 @@ class Archive:
         if self.is_empty():
             return self._spark.createDataFrame([], COLUMNS)
         self._spark.conf.set("spark.sql.sources.partitionColumnTypeInference.enabled", "false")
-        frame = self._spark.read.parquet(_literal(self._path))
+        has_lives = bool(noted_lives(self.files))  # only some files have that column
+        frame = self._spark.read.option("mergeSchema", has_lives).parquet(_literal(self._path))
         file = f.col("_metadata.file_name")
         if replaced := self._replaced_files():
             frame = frame.where(~file.isin(replaced))
@@ -241,20 +255,25 @@ def run(
     recovered = archive.recover()
     if recovered:
         say(f"completed {recovered} interrupted changes to the archive")
+    source_options = fit_stream(spark, source_options, is_repeating=every is not None)
     options, rows = ReadOptions.parse(with_defaults(source_options), streaming=True), _whole(archive.read())
     is_delta = isinstance(archive, DeltaArchive)
     resume(
         spark,
         archive.files,
         rows,
-        options,
+        replace(options, rollback_advice=_ROLLBACK_ADVICE[DELTA if is_delta else PARQUET]),
         is_rolled_back=isinstance(archive, DeltaArchive) and archive.is_rolled_back(),
     )
     if not archive.is_empty():
         complete_schemas(archive.files, rows, registry)
-    keep_up = Keeper(archive.files, with_defaults(source_options), lambda: _whole(archive.read()), registry)
+
+    def in_topics() -> Any:
+        return surviving(_whole(archive.read()), noted_lives(archive.files))
+
+    keep_up = Keeper(archive.files, with_defaults(source_options), in_topics, registry)
     keep_up()
-    write = functools.partial(_write_batch, archive.files.uri, is_delta, registry)
+    write = functools.partial(_write_batch, archive.files.uri, is_delta, registry, with_defaults(source_options))
     totals = run_batches(spark, Checkpoint(archive.files, CHECKPOINT), source_options, every, write, keep_up)
     keep_up()
     compacted = archive.compact() if compact else 0
@@ -262,15 +281,24 @@ def run(
     return result | ({"lacks": keep_up.lacks} if keep_up.lacks else {})
 
 
-def _write_batch(path: str, is_delta: bool, registry: RegistryAdmin | None, frame: Any, batch: int) -> dict[str, int]:
+def _write_batch(
+    path: str, is_delta: bool, registry: RegistryAdmin | None, source: dict[str, str], frame: Any, batch: int
+) -> dict[str, int]:
     spark = frame.sparkSession
     files = Files(spark, path)
     checkpoint = Checkpoint(files, CHECKPOINT)
     archive = (
         DeltaArchive(spark, path, CHECKPOINT, PARTITIONS) if is_delta else Archive(spark, path, checkpoint.query_id())
     )
+    end, noted = checkpoint.position(batch), noted_position(files)
+    if noted is not None and noted.whole().recreated_in(end):  # a new life is noted before it has records
+        starts = checkpoint.starts(batch, ReadOptions.parse(source, streaming=True))
+        begin = replace(end, offsets=dict.fromkeys(end.offsets, 0) | starts)
+        note_position(files, begin, noted)
+        noted = begin
+    frame = in_current_lives(frame, noted_lives(files))
     written = archive.write_batch(frame, batch, lambda records: keep_schemas(files, _whole(records), registry))
-    note_position(files, checkpoint.position(batch))
+    note_position(files, end, noted)
     return {"files": written}
 
 
@@ -290,11 +318,11 @@ def summary(spark: Any, path: str) -> list[dict[str, Any]]:
     archive = open_archive(spark, path)
     if archive.is_empty():
         return []
-    frame = archive.read()
+    frame, place = with_life(archive.read()), ["topic", "partition", *([LIFE] if noted_lives(archive.files) else [])]
     rows = (
-        frame.groupBy("topic", "partition")
+        frame.groupBy(*place)
         .agg(f.count("*").alias("records"), f.min("offset").alias("first"), f.max("offset").alias("last"))
-        .orderBy("topic", "partition")
+        .orderBy(*place)
         .collect()
     )
     return [{**row.asDict(), "missing": row["last"] - row["first"] + 1 - row["records"]} for row in rows]

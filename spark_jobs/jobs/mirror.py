@@ -23,7 +23,6 @@ from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.reporting import plurals
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.connector.copies import on_copies
-from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.driver.batches import await_open_transactions, reported_errors, with_defaults
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import (
@@ -39,15 +38,17 @@ from odradek.spark_jobs.driver.session import (
     unsplit,
 )
 from odradek.spark_jobs.jobs.mirroring.groups import bring_group, groups_of
+from odradek.spark_jobs.jobs.mirroring.lacks import Lacks, MirroredRecords
 from odradek.spark_jobs.jobs.mirroring.table import CHECKPOINT, Table
 from odradek.spark_jobs.jobs.mirroring.tails import record_ends, tail_expression
 from odradek.spark_jobs.jobs.mirroring.translation import Stretch
-from odradek.spark_jobs.jobs.sizing import open_for_topics
+from odradek.spark_jobs.jobs.sizing import fit_stream, open_for_topics
 from odradek.spark_jobs.options.connection import BOOTSTRAP, lookup_options, open_cluster
 from odradek.spark_jobs.options.read import EARLIEST, Partition, ReadOptions
 
 # How often a mirror that goes on for ever looks after groups and configs while nothing is to copy.
 SYNC_SECONDS = 10
+_ROLLBACK_ADVICE = "For a target without the records that the copy lacks, delete its topic, and use a new --state"
 
 
 class Mirror:
@@ -73,6 +74,7 @@ class Mirror:
         self._known: set[Partition] = set()
         self._checkpoint = Checkpoint(self._files, CHECKPOINT)
         self.table = Table(self._files)
+        self.lacks = Lacks(self._files, source, self.table, MirroredRecords(spark, self.table, target, prefix))
         self.totals = {"batches": 0, "records": 0, "group_offsets": 0}
 
     def start(self, every: str | None) -> Any:
@@ -83,9 +85,15 @@ class Mirror:
                     "the source and the target are the same cluster; use --prefix to name the copies differently"
                 )
         options = with_defaults({**unsplit(self._source), "includeHeaders": "true"})
-        read = ReadOptions.parse(options, streaming=True)
+        options = fit_stream(self._spark, options, is_repeating=every is not None)
+        read = replace(ReadOptions.parse(options, streaming=True), rollback_advice=_ROLLBACK_ADVICE)
         if not self._checkpoint.rests_at(self.table.position):
             self._recover(read)
+        elif self.table.position is not None:
+            with ClusterMetadata(read) as cluster:  # the source would refuse it with advice for a user's own query
+                cluster.partitions(read, tolerate_missing=True)
+                on_copies(self.table.position, cluster, read)
+        self.lacks.check()
         await_open_transactions(read, self._checkpoint.offsets())
         stream = self._spark.readStream.format("odradek").options(**options).load()
         writer = stream.writeStream.foreachBatch(self.write).option("checkpointLocation", f"{self._state}/{CHECKPOINT}")
@@ -108,7 +116,7 @@ class Mirror:
         from pyspark.sql import functions as f
 
         until = self._checkpoint.position(batch)
-        starts, ends = self._starts(batch, until), until.offsets
+        starts, ends = self._starts(batch, until.offsets), until.offsets
         self.bring_topics(set(ends))
         before = self._target_ends(ends)
         begin = replace(until, offsets=starts, query_start=None, latest=None)
@@ -177,20 +185,14 @@ class Mirror:
         """See to topics and their configs again with the next batch."""
         self._known = set()
 
-    def _starts(self, batch: int, until: Position) -> dict[Partition, int]:
+    def _starts(self, batch: int, ends: Mapping[Partition, int]) -> dict[Partition, int]:
         """Where a batch begins in each of its partitions, from the query's own log."""
-        since = self._checkpoint.position(batch - 1) if batch else Position(until.query_start or {})
-        if since.whole().recreated_in(until):
-            options = ReadOptions.parse(self._source, streaming=True)
-            with ClusterMetadata(options) as cluster:
-                cluster.partitions(options, tolerate_missing=True)
-                since = on_copies(since, cluster, options)
-        starts = since.offsets_valid_in(until)
-        new = [place for place in until.offsets if place not in starts]
+        starts = self._checkpoint.starts(batch, ReadOptions.parse(self._source, streaming=True))
+        new = [place for place in ends if place not in starts]
         if new:
             with ClusterMetadata(self._options(self._source, {topic for topic, _ in new})) as cluster:
                 starts |= cluster.offsets(dict.fromkeys(new, EARLIEST))
-        return {place: starts[place] for place in until.offsets}
+        return starts
 
     def _target_ends(self, places: Mapping[Partition, int]) -> dict[Partition, int]:
         wanted = {(self._prefix + topic, partition): (topic, partition) for topic, partition in places}
@@ -205,7 +207,7 @@ class Mirror:
         return ReadOptions.parse({**lookup_options(of), "subscribe": ",".join(sorted(topics))}, streaming=False)
 
 
-def run(mirror: Mirror, every: str | None) -> dict[str, int]:
+def run(mirror: Mirror, every: str | None) -> dict[str, Any]:
     """Copy what is there, or with ``every`` (a Spark interval) go on for ever. Returns what was done."""
     query = mirror.start(every)
     if every is None:
@@ -214,8 +216,10 @@ def run(mirror: Mirror, every: str | None) -> dict[str, int]:
         while not query.awaitTermination(SYNC_SECONDS):
             mirror.forget()
             mirror.bring_groups()
+            mirror.lacks.check()
     mirror.bring_groups()
-    return mirror.totals
+    mirror.lacks.check()
+    return mirror.totals | ({"lacks": mirror.lacks.found} if mirror.lacks.found else {})
 
 
 @click.command("mirror", cls=CheckedCommand)

@@ -26,7 +26,8 @@ from odradek.spark_jobs.jobs.archive import format_option, open_archive, with_se
 from odradek.spark_jobs.jobs.backup import target as steps
 from odradek.spark_jobs.jobs.backup.archive_origins import MIXED
 from odradek.spark_jobs.jobs.backup.catalog import Catalog, read_catalog
-from odradek.spark_jobs.jobs.backup.progress import CHECKPOINT, STATE
+from odradek.spark_jobs.jobs.backup.lives import LIFE, Lives, with_life
+from odradek.spark_jobs.jobs.backup.progress import CHECKPOINT, STATE, noted_lives
 from odradek.spark_jobs.jobs.backup.restored_topics import TargetTopics
 from odradek.spark_jobs.jobs.backup.tombstones import missed_tombstones, read_checks
 from odradek.spark_jobs.jobs.registry_options import registry_options
@@ -68,7 +69,7 @@ def run(
     archive = open_archive(spark, path)
     if archive.is_empty() and not archive.files.exists(STATE):
         raise click.ClickException(f"there is no archive at {path}")
-    frame, catalog = archive.read(), {} if records_only else read_catalog(archive.files)
+    frame, catalog = with_life(archive.read()), {} if records_only else read_catalog(archive.files)
     counts = {row[0]: row[1] + 1 for row in frame.groupBy("topic").max("partition").collect()}
     partitions = _partition_counts(counts, Checkpoint(archive.files, CHECKPOINT), catalog)
     selected = list(partitions) if topics is None else _select_topics(topics, partitions)
@@ -88,6 +89,8 @@ def run(
     wanted, server = _by_target(by_source, target), connection_options(sink_options)
     for each in missed_tombstones(read_checks(archive.files), sources):
         say(f"warning: the archive lacks {each}")
+    lives = {name: each for name, each in noted_lives(archive.files).items() if name in sources}
+    _say_of_lives(frame, lives)
     names = {name: target or name for name in sorted(sources & catalog.keys())}
     # The settings and positions of one topic do not fit the merged records of several.
     unmerged = names if target is None or len(sources) == 1 else {}
@@ -107,14 +110,39 @@ def run(
             say(nothing)
             return {"records": 0} | ({"not_restored": refused} if refused else {})
         _say_what_stays(set(names.values()), own, filled)
-        result = _write(frame, sink_options, wanted, target, keep_partitions, verify) if wanted else {"records": 0}
+        ordered = _in_order(frame, by_key=bool(lives) and not keep_partitions)
+        result = _write(ordered, sink_options, wanted, target, keep_partitions, verify) if wanted else {"records": 0}
         if not result.get("mismatches"):
             for name, new in unmerged.items():
                 if new in own and (new in plan.unfinished or catalog[name].settings is None):
                     refused += steps.bring_settings(client, new, catalog[name], extents.get(name))
             if fresh := {name: new for name, new in unmerged.items() if new not in filled}:
-                refused += _move_groups(client, server, frame, catalog, fresh, wanted if keep_partitions else None)
+                kept = wanted if keep_partitions else None
+                refused += _move_groups(client, server, frame, catalog, lives, fresh, kept)
     return result | ({"not_restored": refused} if refused else {})
+
+
+def _say_of_lives(frame: Any, lives: Lives) -> None:
+    """Name the topics that have used offsets twice. Release 0.13 and earlier did not note where they did."""
+    for name, rebirths in sorted(lives.items()):
+        say(
+            f"topic {name} was replaced while it was archived, so its lives 0 to {len(rebirths)} are restored in turn; "
+            f"--where '{LIFE} = {len(rebirths)}' selects the records since the last replacement"
+        )
+    repeated = frame.groupBy("topic", "partition", LIFE, "offset").count().where("count > 1")
+    for (name,) in sorted(repeated.select("topic").distinct().collect()):
+        say(
+            f"warning: an earlier release has archived offsets of topic {name} twice. If the topic was recreated, keys "
+            "may end with old values; restore the records before and after that time in turn, with --where"
+        )
+
+
+def _in_order(frame: Any, *, by_key: bool) -> Any:
+    """Return the records in the order of writing. ``by_key`` is for keys that may have been in several partitions."""
+    from pyspark.sql import functions as f
+
+    together = f.coalesce("key", f.col("partition").cast("string").cast("binary")) if by_key else "partition"
+    return frame.repartition("topic", together).sortWithinPartitions("topic", LIFE, "partition", "offset")
 
 
 def _say_what_stays(topics: set[str], own: Collection[str], filled: Collection[str]) -> None:
@@ -154,7 +182,7 @@ def _identities(spark: Any, server: Mapping[str, str], topics: Collection[str]) 
 
 
 def _write(
-    frame: Any,
+    ordered: Any,
     sink_options: Mapping[str, str],
     wanted: Mapping[Place, tuple[int, int]],
     target: str | None,
@@ -164,7 +192,6 @@ def _write(
     server, names = connection_options(sink_options), sorted({topic for topic, _ in wanted})
     before = _ends(server, names) if verify else {}
     columns = ["key", "value", "headers", "timestamp", "topic", "partition"]
-    ordered = frame.repartition("topic", "partition").sortWithinPartitions("topic", "partition", "offset")
     chosen = ordered.select(*(columns if keep_partitions else columns[:-1]))
     options = {"includeTimestamp": "true", **sink_options}
     if target is not None:
@@ -172,7 +199,7 @@ def _write(
     chosen.write.format("odradek").mode("append").options(**options).save()
     result: dict[str, Any] = {"records": sum(count for count, _ in wanted.values())}
     if verify:
-        written = _written(frame.sparkSession, server, before, _ends(server, names))
+        written = _written(ordered.sparkSession, server, before, _ends(server, names))
         result["mismatches"] = differences(wanted, _measure(written, keep_partitions)[0])
     return result
 
@@ -182,6 +209,7 @@ def _move_groups(
     server: Mapping[str, str],
     frame: Any,
     catalog: Catalog,
+    lives: Lives,
     names: Mapping[str, str],
     wanted: Mapping[Place, tuple[int, int]] | None,
 ) -> list[str]:
@@ -200,7 +228,7 @@ def _move_groups(
     refused = [
         f"the groups of topic {topic}: it has other records than the restored ones" for topic in sorted(disturbed)
     ]
-    return refused + steps.bring_groups(client, steps.new_positions(frame, catalog, exact))
+    return refused + steps.bring_groups(client, steps.new_positions(frame, catalog, lives, exact))
 
 
 def _partition_counts(of_records: Mapping[str, int], checkpoint: Checkpoint, catalog: Catalog) -> dict[str, int]:

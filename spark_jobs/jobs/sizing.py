@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from odradek.network.protocol.errors import ApiError
-from odradek.spark_jobs.driver.session import Launch, is_connect, say
+from odradek.spark_jobs.driver.session import Launch, heap_bytes, is_connect, say
 from odradek.spark_jobs.jobs.reassignment_plan import replica_sizes
 from odradek.spark_jobs.options.connection import open_cluster
 from odradek.spark_jobs.options.read import Partition, ReadOptions
@@ -26,8 +26,11 @@ MAX_PARTITIONS = 10_000
 SHORT_BYTES = 512 * 1024 * 1024
 # A batch of a table is cached and sorted, and a local master has Spark's default heap for all of it.
 _LOCAL_BATCH_OFFSETS = 250_000
+_BATCHES_IN_HEAP = 16
+_CONNECT_CORES = 4  # assumed, since the server does not tell
 # Spark and Parquet count in rows, and assume small ones. A record can have megabytes, even after a million small ones.
 _FOR_LARGE_RECORDS = {
+    "spark.sql.execution.arrow.maxBytesPerBatch": str(4 * 1024 * 1024),  # what a task sends to Python at a time
     "spark.sql.parquet.columnarReaderBatchSize": "32",  # the rows that are read at a time
     "parquet.page.size.row.check.min": "1",  # the rows that are written before the size of a page is checked
     "parquet.page.size.row.check.max": "32",
@@ -56,10 +59,32 @@ def fit_records(spark: Any) -> None:
 
 
 def fit_batches(spark: Any, options: ReadOptions) -> ReadOptions:
-    """The options with a limit for a batch on a local master, unless the user has set one."""
-    if options.max_offsets_per_trigger or is_connect(spark) or not spark.sparkContext.master.startswith("local"):
+    """A table's options with a limit for a batch's bytes, and on a local master for its offsets. The user's stay."""
+    options = replace(options, max_bytes_per_trigger=options.max_bytes_per_trigger or _batch_bytes(spark))
+    if options.max_offsets_per_trigger or not _is_local(spark):
         return options
     return replace(options, max_offsets_per_trigger=max(_LOCAL_BATCH_OFFSETS, options.min_offsets_per_trigger or 0))
+
+
+def fit_stream(spark: Any, options: Mapping[str, str], *, is_repeating: bool) -> dict[str, str]:
+    """A streaming query's options with a limit for a batch's bytes, where Spark can honour one. The user's stays."""
+    from odradek.spark_jobs.spark_versions import HAS_ADMISSION_CONTROL
+
+    can_limit = HAS_ADMISSION_CONTROL or (is_repeating and not is_connect(spark))
+    if not can_limit or "maxbytespertrigger" in map(str.lower, options):
+        return dict(options)
+    return {**options, "maxBytesPerTrigger": str(_batch_bytes(spark))}
+
+
+def _batch_bytes(spark: Any) -> int:
+    """A share of a local master's heap, or else a task's worth for each core."""
+    if _is_local(spark):
+        return heap_bytes(spark) // _BATCHES_IN_HEAP
+    return TASK_BYTES * (_CONNECT_CORES if is_connect(spark) else int(spark.sparkContext.defaultParallelism))
+
+
+def _is_local(spark: Any) -> bool:
+    return not is_connect(spark) and bool(spark.sparkContext.master.startswith("local"))
 
 
 def topic_bytes(source_options: Mapping[str, str], on_disk: Mapping[Partition, int]) -> int:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import functools
 import os
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -46,6 +47,9 @@ if TYPE_CHECKING:
     from odradek.spark_jobs.tables.formats.table import Table
     from odradek.spark_jobs.tables.writing.settings import Settings
 
+ROLLBACK_ADVICE = (
+    "To drop the rows of the records that the copy lacks instead, roll the table back to a version without them"
+)
 _SIGNS = {DELTA: "_delta_log", ICEBERG: "metadata/version-hint.text"}
 
 
@@ -108,6 +112,7 @@ def run(
     write = BatchWriter(opener, files.uri, checkpoint.name, values, keyed, dead_letters, compact, bool(retention))
     write.consent = Consent(widen_columns, sibling_columns)
     options = fit_batches(spark, ReadOptions.parse(with_defaults(source_options), streaming=True))
+    options = replace(options, rollback_advice=ROLLBACK_ADVICE)
     with own_session(spark) as session:
         position = write.resume(session, options, resume_from)
         totals = write_batches(session, write, checkpoint, options, position, every_ms)

@@ -45,6 +45,14 @@ class Edge(Enum):
     GROUP = "group"
 
 
+class Ahead(Enum):
+    """What becomes of a position beyond the records that a copy has of its origin."""
+
+    FAIL = "fail"
+    KEEP = "keep"
+    REWIND = "rewind"
+
+
 @dataclass(frozen=True, slots=True)
 class ByOffset:
     """Offsets by partition; -2 is earliest, -1 is latest."""
@@ -85,6 +93,12 @@ class StreamBounds(NamedTuple):
     max_offsets: int | None
     min_offsets: int | None
     max_delay_ms: int
+    max_bytes: int | None
+
+    @property
+    def limiting_option(self) -> str | None:
+        """The name of an option that can end a batch before the available records do."""
+        return "maxOffsetsPerTrigger" if self.max_offsets else "maxBytesPerTrigger" if self.max_bytes else None
 
     @classmethod
     def parse(cls, given: Mapping[str, str]) -> StreamBounds:
@@ -99,7 +113,8 @@ class StreamBounds(NamedTuple):
         starting = _limit(given, "starting", Edge.LATEST)
         _timestamp_strategy(given)
         _group_id(given, starting)
-        return cls(starting, maximum, minimum, delay_ms)
+        _ahead_of_copy(given)
+        return cls(starting, maximum, minimum, delay_ms, _byte_size(given, "maxBytesPerTrigger"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,6 +155,10 @@ class ReadOptions:
     client: ClientSettings = field(default_factory=ClientSettings)
     store: StoreOptions | None = None
     records_per_task: int | None = None
+    max_bytes_per_trigger: int | None = None
+    ahead_of_copy: Ahead = Ahead.FAIL
+    rollback_advice: str | None = None
+    """Set by a job that has no checkpoint of the user's: how its output can lose the records that a copy lacks."""
 
     @classmethod
     def parse(cls, options: Mapping[str, str], *, streaming: bool) -> ReadOptions:
@@ -189,6 +208,8 @@ class ReadOptions:
             client=client_settings(given),
             store=store,
             records_per_task=_records_per_task(given),
+            max_bytes_per_trigger=bounds.max_bytes,
+            ahead_of_copy=_ahead_of_copy(given),
         )
 
 
@@ -200,6 +221,24 @@ def _timestamp_strategy(given: Mapping[str, str]) -> str:
     if strategy not in ("error", "latest"):
         raise OptionError(f"startingOffsetsByTimestampStrategy is {strategy!r}; expected 'error' or 'latest'")
     return strategy
+
+
+def _ahead_of_copy(given: Mapping[str, str]) -> Ahead:
+    text = given.get("odradek.ahead.of.copy", Ahead.FAIL.value)
+    try:
+        return Ahead(text.strip().lower())
+    except ValueError:
+        raise OptionError(f"option odradek.ahead.of.copy is {text!r}; expected 'fail', 'keep' or 'rewind'") from None
+
+
+def _byte_size(given: Mapping[str, str], name: str) -> int | None:
+    """A size as Spark writes it, such as ``64m`` or ``1gb``; a bare number is bytes."""
+    if (text := given.get(name.lower())) is None:
+        return None
+    match = re.fullmatch(r"0*([1-9][0-9]{0,18})([kmgt]?)b?", text.strip().lower())
+    if match is None:
+        raise OptionError(f"option {name} is {text!r}; expected a positive size such as 1000000, 512k, 64m or 1g")
+    return int(match[1]) << 10 * " kmgt".index(match[2] or " ")
 
 
 def _records_per_task(given: Mapping[str, str]) -> int | None:

@@ -17,7 +17,7 @@ import click
 from pyspark.sql import functions as f
 
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
-from odradek.spark_jobs.connector.copies import on_copies
+from odradek.spark_jobs.connector.copies import on_copies, within_copies
 from odradek.spark_jobs.connector.offsets.planning import Range
 from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.connector.offsets.resolve import earliest, latest
@@ -150,25 +150,43 @@ def locate(
             position = by_rows(spark, metadata, options, table.read_at(head), note.position or checkpoint, first, end)
         note = replace(note, position=position, letters=Letters(NOWHERE, end) if is_stale else note.letters)
     note = replace(note, position=note.position or checkpoint, is_open=False)
-    return head, _in_current_topics(spark, table, head, options, note)
+    return head, _in_current_topics(spark, table, head, options, note, noted.position or NOWHERE)
 
 
-def _in_current_topics(spark: Any, table: Table, head: Head, options: ReadOptions, note: Note) -> Note:
-    """Return the note with the ids of copies that have replaced its topics, and with the topics that have returned."""
+def _in_current_topics(spark: Any, table: Table, head: Head, options: ReadOptions, note: Note, once: Position) -> Note:
+    """Return the note with the ids of copies that have replaced its topics, and with the topics that have returned.
+
+    ``once`` is a position that the table has had, possibly before a rollback and in another copy.
+    """
     if note.position is None:
         return note
     with ClusterMetadata(options) as metadata:
         topics = {topic for topic, _ in metadata.partitions(options, tolerate_missing=True)}
         position, letters = on_copies(note.position, metadata, options), note.letters
+        for topic in position.recreated_in(once) & position.recreated_in(Position({}, metadata.topic_ids(topics))):
+            # A backup of release 0.13 does not tell what its topic was a copy of.
+            if metadata.origins([topic]) and _has_last_rows(spark, metadata, options, table.read_at(head), topic):
+                position = replace(position, topic_ids={**position.topic_ids, topic: once.topic_ids[topic]})
+                position = on_copies(position, metadata, options)
         if letters is not None:  # its batch was not committed, so it may well end beyond the copy
-            until = on_copies(letters.until, metadata, replace(options, fail_on_data_loss=False))
-            letters = replace(letters, until=until)
+            letters = replace(letters, until=within_copies(letters.until, metadata))
+        if is_ahead(passed := within_copies(once, metadata), position):
+            letters = Letters(NOWHERE, passed).including(letters)
         # Earlier releases dropped the offsets of a topic that left the job. When it returns, its rows show them.
         if new := topics - {topic for topic, _ in position.whole().offsets}:
             rows, edges = table.read_at(head).where(f.col(c.TOPIC).isin(sorted(new))), log_edges(metadata, options)
             if (found := by_rows(spark, metadata, options, rows, position, *edges)) != position:
                 return replace(note, position=found, letters=Letters(NOWHERE, edges[1]))
     return replace(note, position=position, letters=letters)
+
+
+def _has_last_rows(spark: Any, metadata: ClusterMetadata, options: ReadOptions, rows: Any, topic: str) -> bool:
+    """Whether the topic that has this name now has, or has expired, the record of each partition's last row."""
+    rows, (first, end) = rows.where(f.col(c.TOPIC) == topic), log_edges(metadata, options)
+    ends = row_ends(_as_records(rows))
+    floor = Position({each: at - 1 for each, at in ends.items()}, end.topic_ids)
+    found = by_rows(spark, metadata, options, rows, floor, first, end)
+    return bool(ends) and found is not None and found.offsets == ends
 
 
 def is_witnessed(table: Table, head: Head, note: Note) -> bool:
@@ -199,8 +217,8 @@ def by_rows(
     the same name. ``metadata`` must have given the edges ``first`` and ``end``.
     """
     floor = floor and on_copies(floor, metadata, options)
-    rows = rows.select(*(f.col(each).alias(each.removeprefix(c.PREFIX)) for each in c.RECORD.names[:5]))
-    highest = _ends(rows)
+    rows = _as_records(rows)
+    highest = row_ends(rows)
     if not highest:
         return floor
     if floor is None:
@@ -214,7 +232,7 @@ def by_rows(
     if ranges := retained(floor, first, limit):
         records = read_ranges(spark, metadata, replace(options, columns=tuple(rows.columns)), ranges, end)
         same = [records[name].eqNullSafe(rows[name]) for name in rows.columns]
-        found |= _ends(records.join(rows, same, "left_semi"))
+        found |= row_ends(records.join(rows, same, "left_semi"))
     ids = {topic: end.topic_ids[topic] for topic, _ in found if topic in end.topic_ids}
     reached = furthest(floor, Position(found, ids))
     offsets = {each: at for each, at in reached.offsets.items() if each in floor.offsets or each in found}
@@ -222,7 +240,12 @@ def by_rows(
     return Position(offsets, ids).leaving(furthest(others, reached), is_subscribed)
 
 
-def _ends(records: Any) -> dict[Partition, int]:
+def _as_records(rows: Any) -> Any:
+    return rows.select(*(f.col(each).alias(each.removeprefix(c.PREFIX)) for each in c.RECORD.names[:5]))
+
+
+def row_ends(records: Any) -> dict[Partition, int]:
+    """The offset after the last of these records in each partition."""
     found = records.groupBy("topic", "partition").agg(f.max("offset")).collect()
     return {(topic, partition): offset + 1 for topic, partition, offset in found if offset is not None}
 

@@ -12,8 +12,8 @@ from odradek.spark_jobs.jobs import archive, mirror, restore
 from odradek.spark_jobs.jobs.backup import restored_topics
 from tests.spark.tables import Record, committed_records, send
 from tests.spark.test_archive_restore import invoke
-from tests.spark.test_mirror import topic_config
-from tests.spark.topics import fill, make_topic
+from tests.spark.test_mirror import commit, committed, topic_config
+from tests.spark.topics import fill, make_topic, reader
 from tests.support.polling import eventually
 
 NUMBER, TEXT, FLAG, OTHER = ({"schema": f'"{each}"'} for each in ("long", "string", "boolean", "bytes"))
@@ -106,32 +106,74 @@ def test_a_plain_topic_is_restored_without_the_right_to_configs(spark, cluster, 
     assert topic_config(cluster, topic, "retention.bytes") == "-1"
 
 
-def test_a_tombstone_that_was_cleaned_between_two_runs(spark, small, tmp_path):
+@pytest.mark.parametrize(("job", "topic"), [(archive, "prices"), (mirror, "rates")], ids=["archive", "mirror"])
+def test_a_tombstone_that_was_cleaned_between_two_runs(spark, small, tmp_path, job, topic):
     eager = {"delete.retention.ms": "0", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}
-    small.create_topic("prices", config={"cleanup.policy": "compact", **eager})
+    small.create_topic(topic, config={"cleanup.policy": "compact", **eager})
     times = iter(range(1_700_000_000_000, 1_800_000_000_000, 1000))
 
     def write(*pairs):
         for key, value in pairs:
-            send(small, "prices", [Record(key, value, 0, next(times))])
+            send(small, topic, [Record(key, value, 0, next(times))])
 
     def cleaned_to(*wanted):
         write((b"roll", b""))
-        left = [(each.key(), each.value()) for each in committed_records(small, "prices")]
+        left = [(each.key(), each.value()) for each in committed_records(small, topic)]
         return [each for each in left if each[0] != b"roll"] == list(wanted)
 
+    def lacks():
+        more = [tmp_path] if job is archive else ["--state", tmp_path, "--to", small.bootstrap, "--prefix", "copy."]
+        return invoke(job, small, *more, "--topics", topic)[0].get("lacks")
+
     write((b"a", b"1"), (b"b", b"1"))
-    invoke(archive, small, tmp_path, "--topics", "prices")
+    assert lacks() is None
     write((b"a", b"2"), (b"a", b"3"), (b"unseen", b"1"), (b"unseen", None))
     eventually(lambda: cleaned_to((b"b", b"1"), (b"a", b"3")), "the compaction")
-    assert "lacks" not in invoke(archive, small, tmp_path, "--topics", "prices")[0]
+    assert lacks() is None
 
     write((b"b", None))
     eventually(lambda: cleaned_to((b"a", b"3")), "the cleaning of the tombstone")
     for _ in range(2):
-        (lack,) = invoke(archive, small, tmp_path, "--topics", "prices")[0]["lacks"]
-        assert lack.startswith("the tombstones of 1 key of topic prices")
-    assert f"warning: the archive lacks {lack}" in invoke(restore, small, tmp_path, "--to", "prices-again")[1]
+        (lack,) = lacks()
+        assert lack.startswith(f"the tombstones of 1 key of topic {topic}")
+    if job is archive:
+        assert f"warning: the archive lacks {lack}" in invoke(restore, small, tmp_path, "--to", "prices-again")[1]
+
+
+def test_the_lives_of_a_recreated_topic_are_restored_in_turn(spark, cluster, tmp_path, monkeypatch):
+    compacted = {"cleanup.policy": "compact"}
+    topic = make_topic(cluster, 2, **compacted)
+    command = [tmp_path, "--topics", topic, "--option", "failOnDataLoss=false"]
+
+    def restored(name, *options):
+        invoke(restore, cluster, tmp_path, "--to", make_topic(cluster, 2, name=name), *options)
+        rows = reader(spark, cluster, name).orderBy("partition", "offset").collect()
+        return [(bytes(row.key), bytes(row.value)) for row in rows]
+
+    def crash_after_the_batch(files, position, before):
+        if sum(position.offsets.values()):
+            raise OSError("killed")
+        note_position(files, position, before)
+
+    old = [Record(key, b"old") for key in (b"x", b"b", b"a")] + [Record(b"moved", b"old", 1)]
+    new = [Record(key, b"new") for key in (b"a", b"b", b"moved")]
+    send(cluster, topic, old)
+    invoke(archive, cluster, *command)
+    cluster.delete_topic(topic)
+    send(cluster, make_topic(cluster, 2, name=topic, **compacted), new[:2])
+    with monkeypatch.context() as patch:
+        note_position = archive.note_position
+        patch.setattr(archive, "note_position", crash_after_the_batch)
+        invoke(archive, cluster, *command, exit_code=1)
+    send(cluster, topic, new[2:])
+    commit(cluster, topic, topic, {0: 1})
+    summary = invoke(archive, cluster, *command)[0]["partitions"]
+
+    assert restored(f"{topic}-whole") == [each[:2] for each in (*old[:3], *new, old[3])]
+    assert committed(cluster, topic)[f"{topic}-whole", 0] == 4
+    assert dict(restored(f"{topic}-by-key", "--by-key")) == {each.key: each.value for each in (*old, *new)}
+    assert restored(f"{topic}-last", "--where", "life = 1") == [each[:2] for each in new]
+    assert [(each["partition"], each["life"], each["missing"]) for each in summary] == [(0, 0, 0), (0, 1, 0), (1, 0, 0)]
 
 
 def test_a_deleted_topic_of_a_pattern_stops_no_other(spark, cluster, tmp_path):

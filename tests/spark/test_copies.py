@@ -4,27 +4,22 @@ import shutil
 
 import pytest
 
-from odradek.client.admin.origins import Origin, write_origin
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
-from odradek.spark_jobs.jobs import archive, mirror
-from odradek.spark_jobs.options.connection import open_cluster
+from odradek.spark_jobs.jobs import archive, mirror, restore
+from tests.spark import connector
 from tests.spark.test_archive_restore import invoke
 from tests.spark.test_mirror import commit, committed
 from tests.spark.test_same_rows import drain, source
-from tests.spark.topics import fill, make_topic, reader, remove_from_checkpoint
+from tests.spark.topics import copy_in_place, fill, make_topic, reader, remove_from_checkpoint
 from tests.unit.spark_jobs.made_up import read_options
 
 AHEAD = "the query is ahead of the restored or migrated topic"
+REWIND, KEEP = ({"odradek.ahead.of.copy": each} for each in ("rewind", "keep"))
 
 
-def replace_by_copy(cluster, topic, end):
+def replace_by_copy(cluster, topic, end, **fields):
     """The copy has the topic's first `end` records, and then ten new ones."""
-    with open_cluster({"kafka.bootstrap.servers": cluster.bootstrap}) as client:
-        origin_id = client.topic(topic).topic_id
-        cluster.delete_topic(topic)
-        fill(cluster, make_topic(cluster, 1, name=topic), end, 1)
-        write_origin(client, topic, Origin(origin_id))
-        write_origin(client, topic, Origin(origin_id, (end,)))
+    copy_in_place(cluster, topic, end, lambda: fill(cluster, topic, end, 1), **fields)
     fill(cluster, topic, 10, 1, first=100)
 
 
@@ -52,13 +47,34 @@ def test_a_stream(spark, cluster, tmp_path):
     assert read(ahead, failOnDataLoss="false") == list(range(7, 17))
 
 
+def test_a_checkpoint_of_the_connector(spark, cluster, tmp_path):
+    connector.require()
+    topic, ahead, on_copy = make_topic(cluster, 1), tmp_path / "ahead", tmp_path / "on the copy"
+
+    def read(checkpoint, name="odradek", **options):
+        return drain(source(spark, cluster, name, subscribe=topic, startingOffsets="earliest", **options), checkpoint)
+
+    fill(cluster, topic, 10, 1)
+    read(ahead, "kafka")
+    replace_by_copy(cluster, topic, 7, may_lack=True)
+    read(on_copy, "kafka")
+    fill(cluster, topic, 1, 1)
+    for checkpoint in (ahead, on_copy):
+        with pytest.raises(Exception, match=f"the query may be ahead of the restored or migrated topic {topic}"):
+            read(checkpoint, failOnDataLoss="false")
+    assert (read(ahead, **REWIND), read(on_copy, **KEEP)) == (list(range(7, 18)), [17])
+    fill(cluster, topic, 1, 1)
+    assert (read(ahead, **{"odradek.group.id": topic}), read(on_copy, **REWIND)) == ([18], [18])
+
+
 def test_an_archive_and_a_mirror(spark, cluster, tmp_path):
     topic = make_topic(cluster, 1)
 
-    def run(name, exit_code=0):
+    def run(name, *options, exit_code=0):
         copy = ["--to", cluster.bootstrap, "--prefix", f"{name}.", "--state", tmp_path / f"{name}-mirror"]
         jobs = {archive: [tmp_path / name], mirror: [*copy, "--groups", topic]}
-        return [invoke(job, cluster, *more, "--topics", topic, exit_code=exit_code)[1] for job, more in jobs.items()]
+        options = [*options, "--topics", topic]
+        return [invoke(job, cluster, *more, *options, exit_code=exit_code)[1] for job, more in jobs.items()]
 
     fill(cluster, topic, 5, 1)
     run("behind")
@@ -71,9 +87,18 @@ def test_an_archive_and_a_mirror(spark, cluster, tmp_path):
     assert numbers(archive.Archive(spark, str(tmp_path / "behind")).read()) == expected
     assert numbers(reader(spark, cluster, f"behind.{topic}", includeHeaders="true")) == expected
     assert committed(cluster, topic)[f"behind.{topic}", 0] == 9
-    assert [f"Error: {AHEAD} {topic}: it has read {topic}-0 up to offset 10" in each for each in run("ahead", 1)] == [
-        True
-    ] * 2
+    for error, advice in zip(run("ahead", exit_code=1), ("start a new one", "use a new --state"), strict=True):
+        assert f"Error: {AHEAD} {topic}: it has read {topic}-0 up to offset 10" in error
+        assert advice in error
+
+    # The archive then has offsets 7 to 9 twice, and a restore keeps them apart.
+    run("ahead", "--option", "odradek.ahead.of.copy=rewind")
+    expected = [*range(10), *range(100, 110)]
+    assert numbers(reader(spark, cluster, f"ahead.{topic}", includeHeaders="true")) == expected
+    invoke(restore, cluster, tmp_path / "ahead", "--to", f"{topic}-again")
+    restored = reader(spark, cluster, f"{topic}-again", includeHeaders="true").orderBy("offset").collect()
+    assert [int(row.headers[0].value) for row in restored] == expected
+    assert committed(cluster, topic)[f"{topic}-again", 0] == expected.index(102)
 
 
 def test_apache_kafka_has_no_copies(apache):

@@ -5,10 +5,12 @@ import os
 import subprocess
 import sys
 
+import pytest
 from confluent_kafka import Producer
+from deltalake import DeltaTable
 
 import odradek
-from tests.support.cluster import python_environment
+from tests.spark.table_driver import jar_environment
 
 SMALL, LARGE, LARGE_BYTES = 300, 2000, 250_000
 
@@ -24,21 +26,38 @@ def run_job(cluster, *arguments):
         cluster.bootstrap_servers,
         "--json",
     ]
-    environment = {**os.environ, **python_environment()}
-    done = subprocess.run([*command, "--master", "local[4]"], env=environment, capture_output=True, text=True)
+    done = subprocess.run([*command, "--master", "local[4]"], env=jar_environment(), capture_output=True, text=True)
     assert done.returncode == 0, done.stderr[:3000]
     return json.loads(done.stdout)
+
+
+def produce(cluster, topic, values):
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "message.max.bytes": 2**21})
+    for value in values:
+        producer.produce(topic, value)
+    assert producer.flush(120) == 0
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(("count", "size", "is_json"), [(2400, 250_000, False), (600, 1_000_000, True)])
+def test_large_records_are_kept_in_a_table(tmp_path, count, size, is_json):
+    schema, path = tmp_path / "schema.json", tmp_path / "table"
+    schema.write_text('{"type": "object", "properties": {"scan": {"type": "string"}}}')
+    with odradek.Cluster() as cluster:
+        cluster.create_topic("scans")
+        sizes = [10] * SMALL + [size] * count
+        produce(cluster, "scans", (json.dumps({"scan": os.urandom(each // 2).hex()}) for each in sizes))
+        options = ["--format", "delta", "--topics", "scans", *["--json-schema", schema] * is_json]
+        assert run_job(cluster, "table", path, *options)["records"] == len(sizes)
+    offsets = DeltaTable(path).to_pyarrow_table(columns=["_kafka_offset"], engine="datafusion")["_kafka_offset"]
+    assert sorted(offsets.to_pylist()) == list(range(len(sizes)))
 
 
 def test_large_records_are_archived_and_restored(tmp_path):
     """The small records come first, because Parquet's writer estimates from them when a page will be full."""
     with odradek.Cluster() as cluster:
         cluster.create_topic("scans")
-        producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
-        for size in [10] * SMALL + [LARGE_BYTES] * LARGE:
-            producer.produce("scans", os.urandom(size))
-        assert producer.flush(120) == 0
-        del producer
+        produce(cluster, "scans", map(os.urandom, [10] * SMALL + [LARGE_BYTES] * LARGE))
         (partition,) = run_job(cluster, "archive", tmp_path, "--topics", "scans")["partitions"]
         assert partition["records"] == SMALL + LARGE
         cluster.delete_topic("scans")

@@ -8,6 +8,7 @@ from typing import Any
 from confluent_kafka import KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
+from odradek.client.admin.origins import Origin, write_origin
 from odradek.network.protocol.messages.describe_transactions import DescribeTransactionsRequest
 from odradek.network.protocol.messages.list_transactions import ListTransactionsRequest
 from tests.support.batches import iter_batches
@@ -19,6 +20,17 @@ def make_topic(cluster: Cluster, partitions: int = 3, replicas: int = 1, name: s
     name = name or f"spark-{uuid.uuid4().hex[:10]}"
     configs = {"retention.ms": "-1", **config}
     return cluster.create_topic(name, partitions=partitions, replication_factor=replicas, configs=configs)
+
+
+def copy_in_place(cluster, topic, end, refill, **fields):
+    """Replace a topic of one partition by a copy of its first `end` records, which `refill` writes again."""
+    with cluster.client() as client:
+        origin_id = client.topic(topic).topic_id
+        cluster.delete_topic(topic)
+        make_topic(cluster, 1, name=topic)
+        refill()
+        write_origin(client, topic, Origin(origin_id))
+        write_origin(client, topic, Origin(origin_id, (end,), **fields))
 
 
 def delete_records(cluster, topic, partition, before):

@@ -23,7 +23,7 @@ logger = logging.getLogger("spark_jobs.connector.patches.stream_start")
 
 _PATCH = Patch(
     "stream start",
-    "Wrong options are refused only when a stream runs. Before Spark 4.2, so is maxOffsetsPerTrigger.",
+    "Wrong options are refused only when a stream runs. Before Spark 4.2, so is a maximum for batches.",
 )
 _PYTHON_SOURCES = "org.apache.spark.sql.execution.datasources.v2.python"
 _UPDATE_MODE = (
@@ -76,11 +76,11 @@ def _has_watermark(node: Any) -> bool:
 
 
 def _is_limited(options: Mapping[str, str], is_repeating: bool) -> bool:
-    """Whether a source has `maxOffsetsPerTrigger`. Raises OptionError for options that this stream cannot have."""
+    """Whether a source limits its batches. Raises OptionError for options that this stream cannot have."""
     check_names(options, "S")
     bounds = StreamBounds.parse(options)
-    check_rate_limits(bounds.max_offsets, bounds.min_offsets, is_repeating)
-    return bounds.max_offsets is not None
+    check_rate_limits(bounds.limiting_option, bounds.min_offsets, is_repeating)
+    return bounds.limiting_option is not None
 
 
 def _is_ours(node: Any) -> bool:

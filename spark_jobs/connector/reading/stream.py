@@ -9,10 +9,10 @@ from __future__ import annotations
 import dataclasses
 import logging
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.spark_jobs.connector.cluster import ClusterMetadata, data_loss_reporter
-from odradek.spark_jobs.connector.copies import CopyMetadata, on_copies
+from odradek.spark_jobs.connector.copies import CopyMetadata, on_copies, past_gaps, warn_of_untracked
 from odradek.spark_jobs.connector.offsets.open_transactions import StreamWatch
 from odradek.spark_jobs.connector.offsets.planning import (
     GROUP_REPORT,
@@ -24,15 +24,17 @@ from odradek.spark_jobs.connector.offsets.planning import (
 )
 from odradek.spark_jobs.connector.offsets.position import INITIAL, Position
 from odradek.spark_jobs.connector.offsets.resolve import earliest, latest, named_in, resolve
+from odradek.spark_jobs.connector.offsets.sizes import ByteLimit, SampleSource
 from odradek.spark_jobs.connector.reading.packing import DRIVER_TIMEOUT_MS, PackingHint, is_for_driver, read_on_driver
 from odradek.spark_jobs.connector.reading.tasks import read_range, tasks
-from odradek.spark_jobs.options.read import EARLIEST, LATEST, ByOffset, Edge, Partition, ReadOptions
+from odradek.spark_jobs.options.read import EARLIEST, LATEST, ByOffset, Edge, Partition, ReadOptions, StreamBounds
 from odradek.spark_jobs.spark_versions import (
     REPEATING_TRIGGER,
     DataSourceStreamReader,
     InputPartition,
     ReadAllAvailable,
     ReadLimit,
+    ReadMaxBytes,
     ReadMaxRows,
     ReadMinRows,
     SupportsTriggerAvailableNow,
@@ -44,6 +46,7 @@ from odradek.timer.clock import Clock, SystemClock, pause
 if TYPE_CHECKING:
     import pyarrow as pa
 
+    from odradek.client.admin.origins import Origin
     from odradek.spark_jobs.connector.offsets.group_offsets import GroupCommits
 
 logger = logging.getLogger("spark_jobs.connector.reading.stream")
@@ -53,10 +56,14 @@ SUSPICION_MS = 3_000
 SUSPICION_STEP_MS = 100
 
 
+class StreamMetadata(CopyMetadata, SampleSource, Protocol):
+    """What a stream asks the cluster."""
+
+
 class StreamPlanner:
     """The decisions of a stream, without Spark: testable with a made-up cluster and clock."""
 
-    def __init__(self, options: ReadOptions, metadata: CopyMetadata, clock: Clock) -> None:
+    def __init__(self, options: ReadOptions, metadata: StreamMetadata, clock: Clock) -> None:
         self._options = options
         self._metadata = metadata
         self._clock = clock
@@ -67,6 +74,8 @@ class StreamPlanner:
         self._hint = PackingHint(options)
         self._watch = StreamWatch(metadata, clock)
         self._may_leave_topics = options.subscription.pattern is not None and not options.fail_on_deleted_topics
+        self._bytes = ByteLimit(options.max_bytes_per_trigger, metadata) if options.max_bytes_per_trigger else None
+        self._origins: dict[bytes, Origin | None] = {}
         self.last_known: dict[Partition, int] = {}
 
     def prepare_available_now(self) -> None:
@@ -84,6 +93,8 @@ class StreamPlanner:
         end = self._end_after(stored)
         begin = self.on_copies(stored)
         valid = begin.offsets_valid_in(end)
+        if not self._options.track_topic_ids:
+            warn_of_untracked({} if is_first else valid, self._new_origins(end))
         offsets = end.offsets
         if not isinstance(limit, ReadAllAvailable):
             if self._must_wait(valid, offsets):
@@ -180,11 +191,32 @@ class StreamPlanner:
 
     def _limited(self, begin: Offsets, end: Position) -> Offsets:
         maximum = self._options.max_offsets_per_trigger
-        if maximum is None:
+        if maximum is None and self._bytes is None:
             return end.offsets
         new = [partition for partition in end.offsets if partition not in begin]
         since = earliest(self._metadata, new, tolerate_missing=True) if new else {}
-        return rate_limit(maximum, begin, end.offsets, since)
+        starts, ends = {**since, **begin}, end.offsets
+        if maximum is not None and (ends := rate_limit(maximum, starts, ends, {})) != end.offsets:
+            # The offsets of a gap would fill one empty batch after another.
+            ends = rate_limit(maximum, past_gaps(starts, self._known_origins(end)), end.offsets, {})
+        if self._bytes is None:
+            return ends
+        ranges = [Range(*each, starts[each], last) for each, last in ends.items() if last > starts.get(each, last)]
+        return {**ends, **self._bytes.ends(ranges, self._metadata.topic_ids({each.topic for each in ranges}))}
+
+    def _new_origins(self, end: Position) -> dict[str, Origin]:
+        """Look up the origins of those topics that this run has not yet seen open."""
+        ids = self._metadata.topic_ids({topic for topic, _ in end.offsets})
+        new = [topic for topic, each in ids.items() if each not in self._origins]
+        found = self._metadata.origins(new) if new else {}
+        filling = {topic for topic, origin in found.items() if origin.is_filling}
+        self._origins |= {ids[topic]: found.get(topic) for topic in new if topic not in filling}
+        return found
+
+    def _known_origins(self, end: Position) -> dict[str, Origin]:
+        self._new_origins(end)
+        ids = self._metadata.topic_ids({topic for topic, _ in end.offsets})
+        return {topic: origin for topic, each in ids.items() if (origin := self._origins.get(each))}
 
     def ranges(self, start: OffsetJson, end: OffsetJson) -> list[Range]:
         """What a batch reads. New partitions begin at their earliest offset, whatever startingOffsets said."""
@@ -216,7 +248,7 @@ class StreamPlanner:
     def _bounds(self, start: OffsetJson, end: OffsetJson) -> tuple[Position, Position]:
         """Return the start and end of a batch, which an earlier run may have planned on the origins of copies."""
         since, until = Position.parse(start), Position.parse(end)
-        if until.topic_ids and not self._metadata.topic_ids(until.topic_ids):
+        if not self.last_known:
             self._metadata.partitions(self._options, tolerate_missing=True)  # a replay comes before any plan
         first, last = self.on_copies(since), self.on_copies(until)
         # A start that cannot follow its end to the copy would pass for that of a recreated topic.
@@ -276,7 +308,8 @@ class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
         given = dict(options)
         is_repeating = given.pop(REPEATING_TRIGGER, None) is not None
         self._options = ReadOptions.parse(given, streaming=True)
-        check_rate_limits(self._options.max_offsets_per_trigger, self._options.min_offsets_per_trigger, is_repeating)
+        bounds = StreamBounds.parse({name.lower(): value for name, value in given.items()})
+        check_rate_limits(bounds.limiting_option, bounds.min_offsets, is_repeating)
         self._last_end = INITIAL
         self._metadata: ClusterMetadata | None = None
         self._planner: StreamPlanner | None = None
@@ -303,6 +336,8 @@ class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
             return ReadMinRows(self._options.min_offsets_per_trigger)
         if self._options.max_offsets_per_trigger is not None:
             return ReadMaxRows(self._options.max_offsets_per_trigger)
+        if self._options.max_bytes_per_trigger is not None:
+            return ReadMaxBytes(self._options.max_bytes_per_trigger)
         return ReadAllAvailable()
 
     def prepareForTriggerAvailableNow(self) -> None:

@@ -19,7 +19,7 @@ from odradek.spark_jobs.jobs.backup.progress import noted_position
 from odradek.spark_jobs.jobs.backup.schema_ids import named_in
 from odradek.spark_jobs.jobs.backup.schemas import Schemas
 from odradek.spark_jobs.jobs.backup.subjects import update_subjects
-from odradek.spark_jobs.jobs.backup.tombstones import TombstoneWatch, missed_tombstones, read_checks
+from odradek.spark_jobs.jobs.backup.tombstones import ArchivedRows, TombstoneWatch, missed_tombstones, read_checks
 from odradek.spark_jobs.options.read import ReadOptions
 from odradek.timer.clock import SystemClock
 
@@ -53,7 +53,7 @@ class Keeper:
         """Prepare for one run. ``source`` has the source's options, and ``rows`` returns the archive's records."""
         self._files, self._registry = files, registry
         self._options = ReadOptions.parse(source, streaming=True)
-        self._tombstones = TombstoneWatch(files, source, rows, SystemClock())
+        self._tombstones = TombstoneWatch(files, source, ArchivedRows(rows), SystemClock())
         self._subjects: Subjects | None = None
         self._seen_topics: set[str] = set()
         self.lacks: list[str] = []
@@ -66,7 +66,8 @@ class Keeper:
         if self._registry is not None:
             lacks += self._keep_subjects(self._registry, topics.union(catalog), schemas.of_topics(schemas.versions))
         try:
-            self._tombstones.check(catalog, position.offsets)
+            settings = {name: each.inherited | (each.settings or {}) for name, each in catalog.items()}
+            self._tombstones.check(settings, position.offsets)
         except (*FAILURES, SubscriptionError) as error:
             lacks.append(f"a check for tombstones that were cleaned before they were archived: {error}")
         lacks += missed_tombstones(read_checks(self._files), catalog)

@@ -13,6 +13,7 @@ from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.notes import Notes
 from odradek.spark_jobs.driver.session import Files
+from odradek.spark_jobs.jobs.backup.lives import Lives, Rebirth, surviving, with_rebirths
 from odradek.spark_jobs.options.read import ReadOptions
 
 STATE = "_odradek"
@@ -29,26 +30,34 @@ def noted_position(files: Files) -> Position | None:
     return Position.parse(found["position"]) if found else None
 
 
-def note_position(files: Files, position: Position) -> None:
-    """Say that all records before a position are archived."""
-    Notes(files, _NOTES).write(
-        {"position": Position(position.offsets, position.topic_ids, left=position.left).to_json()}
-    )
+def noted_lives(files: Files) -> Lives:
+    """Return where the later lives of the archive's topics have begun."""
+    found = Notes(files, _NOTES).read().get("lives", {})
+    return {topic: [Rebirth(*row) for row in rows] for topic, rows in found.items()}
+
+
+def note_position(files: Files, position: Position, before: Position | None) -> None:
+    """Say that all records before a position are archived. A topic that has gone back from `before` gets a new life."""
+    lives = with_rebirths(noted_lives(files), before or position, position)
+    plain = Position(position.offsets, position.topic_ids, left=position.left)
+    Notes(files, _NOTES).write({"position": plain.to_json(), "lives": lives})
 
 
 def resume(spark: Any, files: Files, rows: Any, options: ReadOptions, *, is_rolled_back: bool) -> None:
     """Make the checkpoint continue after the archive's ``rows``. After a rollback only they count."""
-    from odradek.spark_jobs.tables.progress import by_rows, log_edges
+    from odradek.spark_jobs.tables.progress import by_rows, log_edges, row_ends
     from odradek.spark_jobs.tables.schema import PREFIX
 
     checkpoint, noted = Checkpoint(files, CHECKPOINT), noted_position(files)
     floor = None if is_rolled_back else noted or checkpoint.reached()
     with ClusterMetadata(options) as metadata:
         first, end = log_edges(metadata, options)
+        rows = surviving(rows, noted_lives(files))
         as_in_tables = rows.toDF(*(PREFIX + name for name in rows.columns))
         position = by_rows(spark, metadata, options, as_in_tables, floor, first, end)
     if position is None and is_rolled_back:
         position = first
     if position is not None and position != noted:
-        note_position(files, position)
+        before = Position(row_ends(rows), noted.whole().topic_ids if noted else {}) if is_rolled_back else floor
+        note_position(files, position, before)
     checkpoint.follow(position)

@@ -17,6 +17,7 @@ from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.spark_jobs.driver.session import Files, say
 from odradek.spark_jobs.jobs.backup.catalog import Catalog, Commit, Topic
 from odradek.spark_jobs.jobs.backup.levels import read_levels
+from odradek.spark_jobs.jobs.backup.lives import LIFE, Lives, life_at
 from odradek.spark_jobs.jobs.backup.restored_topics import restored_settings
 from odradek.spark_jobs.jobs.backup.schemas import Schemas, import_schemas
 from odradek.spark_jobs.jobs.backup.subjects import archived_subjects, around
@@ -87,7 +88,7 @@ def bring_settings(client: ClusterClient, topic: str, archived: Topic, extent: E
     return [f"{name}={wanted[name]} of topic {topic}: {reason}" for name, reason in refused.items()]
 
 
-def new_positions(records: Any, catalog: Catalog, names: Mapping[str, str]) -> dict[Group, Positions]:
+def new_positions(records: Any, catalog: Catalog, lives: Lives, names: Mapping[str, str]) -> dict[Group, Positions]:
     """Where each group continues in new topics that have just these records. ``names`` maps archived to new topics.
 
     The new offsets have no gaps, so a group's is the number of records before its old one.
@@ -98,8 +99,13 @@ def new_positions(records: Any, catalog: Catalog, names: Mapping[str, str]) -> d
     if not commits:
         return {}
     distinct = sorted({(topic, each.partition, each.offset) for topic, each in commits})
-    marks = records.sparkSession.createDataFrame(distinct, "topic string, partition int, mark bigint")
-    before = records.join(f.broadcast(marks), ["topic", "partition"]).where("offset < mark")
+    places = [
+        (topic, number, at, life_at(lives.get(topic, ()), catalog[topic].id, number, at))
+        for topic, number, at in distinct
+    ]
+    marks = records.sparkSession.createDataFrame(places, "topic string, partition int, mark bigint, mark_life int")
+    is_before = f"{LIFE} < mark_life OR {LIFE} = mark_life AND offset < mark"
+    before = records.join(f.broadcast(marks), ["topic", "partition"]).where(is_before)
     counts = {tuple(row[:3]): row[3] for row in before.groupBy("topic", "partition", "mark").count().collect()}
     found: dict[Group, Positions] = {}
     for topic, each in commits:

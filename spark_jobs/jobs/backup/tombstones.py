@@ -1,13 +1,13 @@
-"""Finds the keys whose tombstones were cleaned before the archive could read them. A restore would revive those keys.
+"""Finds the keys whose tombstones were cleaned before an archive or a mirror read them. The copy keeps those keys.
 
 A tombstone stays for `delete.retention.ms`, and leaves a gap in the offsets. Only if the job has taken longer than that
-and has met a gap does it compare the archive's keys with the topic's, which reads the whole topic.
+and has met a gap does it compare the copy's keys with the topic's, which reads the whole topic.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from odradek.copying.settings import POLICY, TOMBSTONE_MS
 from odradek.reporting.plurals import counted
@@ -16,24 +16,61 @@ from odradek.spark_jobs.connector.offsets.planning import Offsets
 from odradek.spark_jobs.connector.offsets.resolve import earliest, latest
 from odradek.spark_jobs.driver.notes import Notes
 from odradek.spark_jobs.driver.session import Files
-from odradek.spark_jobs.jobs.backup.catalog import Catalog, Topic
+from odradek.spark_jobs.jobs.backup.lives import of_partition
 from odradek.spark_jobs.jobs.backup.progress import STATE
 from odradek.spark_jobs.options.connection import lookup_options
-from odradek.spark_jobs.options.read import ReadOptions
+from odradek.spark_jobs.options.read import Partition, ReadOptions
 from odradek.spark_jobs.tables.sql import caching
 from odradek.timer.clock import Clock
 
 NOTES = f"{STATE}/tombstones"
+IN_AN_ARCHIVE = (
+    "archived, so a restore brings back deleted keys; `odradek backup create` keeps a compacted topic as it is"
+)
 # Of `delete.retention.ms`. A check that is not noted only makes the next one come earlier.
 _NOTED_AFTER = 0.1
 
 
 class Checked(NamedTuple):
-    """At a time, a topic's partitions had these ends. Before them, the archive lacks the tombstones of `keys` keys."""
+    """At a time, a topic's partitions had these ends. Before them, the copy lacks the tombstones of `keys` keys."""
 
     at_ms: int
     ends: list[int]
     keys: int = 0
+
+
+class Copy(Protocol):
+    """What a job has copied."""
+
+    def records(self, topic: str) -> Any:
+        """Return the records of a topic, with offsets that have the source's order."""
+
+    def offset_of(self, partition: Partition, offset: int) -> int:
+        """Return the offset in `records` before which all records precede this offset of the source."""
+
+    def has_gap(self, topic: str, starts: list[int], ends: list[int]) -> bool:
+        """Return whether an offset between these may have had no record when it was read."""
+
+
+class ArchivedRows:
+    """The `Copy` that an archive is. ``rows`` returns its records."""
+
+    def __init__(self, rows: Callable[[], Any]) -> None:
+        self._rows = rows
+
+    def records(self, topic: str) -> Any:
+        rows = self._rows()
+        return rows.where(rows["topic"] == topic)
+
+    def offset_of(self, partition: Partition, offset: int) -> int:
+        return offset
+
+    def has_gap(self, topic: str, starts: list[int], ends: list[int]) -> bool:
+        from pyspark.sql import functions as f
+
+        offset = f.col("offset")
+        between = (offset >= f.coalesce(of_partition(starts), f.lit(0))) & (offset < of_partition(ends))
+        return bool(self.records(topic).where(between).count() != sum(ends) - sum(starts))
 
 
 def read_checks(files: Files) -> dict[str, Checked]:
@@ -41,27 +78,31 @@ def read_checks(files: Files) -> dict[str, Checked]:
     return {topic: Checked(*row) for topic, row in Notes(files, NOTES).read().items()}
 
 
-def missed_tombstones(checks: Mapping[str, Checked], topics: Iterable[str]) -> list[str]:
-    """Return what the archive lacks of these topics."""
+def missed_tombstones(checks: Mapping[str, Checked], topics: Iterable[str], outcome: str = IN_AN_ARCHIVE) -> list[str]:
+    """Return what the copy lacks of these topics."""
     return [
         f"the tombstones of {counted(checks[topic].keys, 'key')} of topic {topic}, which were cleaned before they were "
-        "archived, so a restore brings back deleted keys; `odradek backup create` keeps a compacted topic as it is"
+        + outcome
         for topic in sorted(topics)
         if topic in checks and checks[topic].keys
     ]
 
 
 class TombstoneWatch:
-    """Checks the compacted topics of one run, each time that the archive has reached the ends that they had before."""
+    """Checks the compacted topics of one run, each time that the copy has reached the ends that they had before."""
 
-    def __init__(self, files: Files, source: Mapping[str, str], rows: Callable[[], Any], clock: Clock) -> None:
-        self._files, self._source, self._rows, self._clock = files, source, rows, clock
+    def __init__(self, files: Files, source: Mapping[str, str], copy: Copy, clock: Clock) -> None:
+        self._files, self._source, self._copy, self._clock = files, source, copy, clock
         self._options = ReadOptions.parse(source, streaming=True)
         self._awaited: dict[str, Checked] = {}
 
-    def check(self, catalog: Catalog, reached: Offsets) -> None:
-        """Note what the archive lacks before the offsets that it has `reached`. Raises ApiError and OSError."""
-        periods = {name: ms for name, each in catalog.items() if (ms := _tombstone_ms(each)) is not None}
+    def check(self, settings: Mapping[str, Mapping[str, str]], reached: Offsets) -> None:
+        """Note what the copy lacks before the offsets that it has `reached`, given the settings of its topics.
+
+        Raises ApiError and OSError.
+        """
+        compacted = {name: each for name, each in settings.items() if "compact" in each.get(POLICY, "")}
+        periods = {name: int(each.get(TOMBSTONE_MS, 0)) for name, each in compacted.items()}
         if not periods:
             return
         old = read_checks(self._files)
@@ -88,47 +129,29 @@ class TombstoneWatch:
     def _checked(
         self, cluster: ClusterMetadata, topic: str, last: Checked, awaited: Checked, period_ms: int
     ) -> Checked:
-        """Return the check that is to be noted, now that the archive has the records before the `awaited` ends."""
+        """Return the check that is to be noted, now that the copy has the records before the `awaited` ends."""
         elapsed_ms = self._clock.wall_ms() - last.at_ms
         if elapsed_ms < period_ms * _NOTED_AFTER:
             return last
-        if elapsed_ms < period_ms or last.ends == awaited.ends or not self._has_gap(topic, last.ends, awaited.ends):
+        is_safe = elapsed_ms < period_ms or last.ends == awaited.ends
+        if is_safe or not self._copy.has_gap(topic, last.ends, awaited.ends):
             return awaited._replace(keys=last.keys)
         return awaited._replace(keys=self._revived_keys(cluster, topic, len(awaited.ends)))
 
-    def _has_gap(self, topic: str, starts: list[int], ends: list[int]) -> bool:
-        from pyspark.sql import functions as f
-
-        offset = f.col("offset")
-        between = (offset >= f.coalesce(_of_partition(starts), f.lit(0))) & (offset < _of_partition(ends))
-        return bool(self._rows().where((f.col("topic") == topic) & between).count() != sum(ends) - sum(starts))
-
     def _revived_keys(self, cluster: ClusterMetadata, topic: str, partitions: int) -> int:
-        """Count the keys that end with a value in the archive, and that compaction has removed from the topic."""
+        """Count the keys that end with a value in the copy, and that compaction has removed from the topic."""
         from pyspark.sql import functions as f
 
-        rows = self._rows().where((f.col("topic") == topic) & f.col("key").isNotNull())
+        rows = self._copy.records(topic).where(f.col("key").isNotNull())
         is_alive = f.max_by(f.col("value").isNotNull(), "offset")
-        archived = rows.groupBy("partition", "key").agg(f.max("offset").alias("offset"), is_alive.alias("is_alive"))
+        copied = rows.groupBy("partition", "key").agg(f.max("offset").alias("offset"), is_alive.alias("is_alive"))
         options = {"subscribe": topic, "columns": "key,partition", "failOnDataLoss": "false"}
         present = rows.sparkSession.read.format("odradek").options(**lookup_options(self._source), **options).load()
         with caching() as cached:
-            absent = cached(archived.where("is_alive").join(present, ["partition", "key"], "left_anti"))
+            absent = cached(copied.where("is_alive").join(present, ["partition", "key"], "left_anti"))
             if not absent.count():
                 return 0
             # Afterwards, so that no key which retention has removed meanwhile is counted.
             starts = earliest(cluster, [(topic, number) for number in range(partitions)])
-            return int(absent.where(f.col("offset") >= _of_partition([at for _, at in sorted(starts.items())])).count())
-
-
-def _of_partition(offsets: list[int]) -> Any:
-    """Return the column with the offset of each row's partition; null for a later partition."""
-    from pyspark.sql import functions as f
-
-    return f.get(f.expr(f"array({', '.join(f'{each}L' for each in offsets)})").cast("array<bigint>"), "partition")
-
-
-def _tombstone_ms(topic: Topic) -> int | None:
-    """Return how long a topic keeps a tombstone; None if it is not compacted."""
-    settings = topic.inherited | (topic.settings or {})
-    return int(settings.get(TOMBSTONE_MS, 0)) if "compact" in settings.get(POLICY, "") else None
+            firsts = [self._copy.offset_of(*each) for each in sorted(starts.items())]
+            return int(absent.where(f.col("offset") >= of_partition(firsts)).count())

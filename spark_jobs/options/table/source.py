@@ -113,6 +113,13 @@ SOURCE = [
         "Maximum number of offsets in a micro-batch, across all partitions. Before Spark 4.2, it needs "
         "`register` and a repeating trigger.",
     ),
+    ours(
+        "maxBytesPerTrigger",
+        "S",
+        "none",
+        "Maximum size of the uncompressed records in a micro-batch, such as `64m`. It is estimated from samples, and "
+        "always admits one record. Before Spark 4.2, it needs `register` and a repeating trigger.",
+    ),
     same(
         "minOffsetsPerTrigger",
         "S",
@@ -193,6 +200,13 @@ SOURCE = [
         "true",
         "Whether a stream compares topic IDs, so that a deleted and recreated topic is reported as data loss. "
         "Set to `false` to continue a checkpoint on another cluster with the same offsets.",
+    ),
+    ours(
+        "odradek.ahead.of.copy",
+        "S",
+        "fail",
+        "Action when the checkpoint is beyond the records that a restored or migrated topic has of its origin: `fail`, "
+        "`rewind` to the first new record, or `keep` the offsets of a checkpoint without topic IDs.",
     ),
     ours(
         "odradek.fail.on.deleted.topics",

@@ -200,7 +200,14 @@ def _for_table(written: _Written, layout: Layout) -> tuple[Group, Column]:
 
 def _first_decodable(written: _Written, columns: Column) -> tuple[Any, ...] | None:
     """The record's position. It is nearly always among the first few, so that the rest need not be decoded twice."""
-    for records in (written.records.orderBy(*_POSITION).limit(_FIRST_RECORDS), written.records):
+    # Only the positions are sorted, since a hundred whole records may not fit into memory.
+    places = written.records.select(*_POSITION).orderBy(*_POSITION).limit(_FIRST_RECORDS).collect()
+    if not places:
+        return None
+    last = f.struct(
+        *(f.lit(places[-1][name]).cast(written.records.schema[name].dataType).alias(name) for name in _POSITION)
+    )
+    for records in (written.records.where(f.struct(*_POSITION) <= last), written.records):
         decoded = _decode_for(records, written.work, columns).where(f.isnull(ERROR))
         if (first := decoded.select(*_POSITION).orderBy(*_POSITION).first()) is not None:
             return tuple(first)

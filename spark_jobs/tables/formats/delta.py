@@ -13,6 +13,7 @@ import click
 
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import Files, class_is_there, is_connect
+from odradek.spark_jobs.jobs.backup.lives import LIFE
 from odradek.spark_jobs.tables.jars.selection import DELTA, DELTA_SETTINGS, format_jars
 from odradek.spark_jobs.tables.sql import execute, quoted
 
@@ -96,7 +97,7 @@ class DeltaArchive:
             "*", "date_format(timestamp, 'yyyy-MM-dd') as date", "date_format(timestamp, 'HH') as hour"
         )
         writer = stamped.repartition(*self._partitions).write.format("delta").mode("append")
-        options = {"txnAppId": f"odradek-{query}", "txnVersion": str(batch_id)}
+        options = {"txnAppId": f"odradek-{query}", "txnVersion": str(batch_id), "mergeSchema": LIFE in frame.columns}
         writer.options(**options).partitionBy(*self._partitions).save(self._path)
         after = self._version()
         return 0 if after == before else int(self._last_metrics().get("numFiles", 0))

@@ -26,6 +26,7 @@ from odradek.spark_jobs.tables.keys.identities import Keyed
 from odradek.spark_jobs.tables.writing.dead_letters import REASON_CHARACTERS, record_bytes
 
 RECORD = ("topic", "partition", "offset", "timestamp", "key", "value", "headers")
+_BYTES = "_record_bytes"
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +122,8 @@ def _decoded(
     """
     decode = functools.partial(_groups, values=values, upsert=keyed is not None and not own, layout=layout)
     decoded = keyed.groups(records, table, keep, layout, decode) if keyed and own else decode(records)
-    groups = [each._replace(records=keep(_checked(table, each))) for each in decoded]
+    whole = [_checked(table, each) for each in decoded]
+    groups = [each._replace(records=keep(_without_values(rows))) for each, rows in zip(decoded, whole, strict=True)]
     usable: list[Group] = []
     firsts = []
     accepted = failed = largest = 0
@@ -132,7 +134,7 @@ def _decoded(
                 schema = layout.fitted(schema, group.records.schema[DECODED].dataType)
         except c.SchemaConflictError as error:
             reason = f.coalesce(ERROR, f.lit(f"{group.schema} does not fit the table: {error}"))
-            groups[found["group"]] = Group(group.records.withColumn(ERROR, reason), None)
+            groups[found["group"]] = Group(whole[found["group"]].withColumn(ERROR, reason), None)
             good = 0
         accepted, failed = accepted + good, failed + found["records"] - good
         largest = max(largest, (found["largest_failed"] or 0) if good else found["largest"])
@@ -174,10 +176,17 @@ def _checked(table: Table, group: Group) -> Any:
     return group.records.withColumn(ERROR, f.coalesce(ERROR, reason))
 
 
+def _without_values(records: Any) -> Any:
+    """The records with their sizes, and with an empty value in place of each that is decoded."""
+    is_needless = f.isnull(ERROR) & f.isnotnull("value")
+    value = f.when(is_needless, f.lit(b"")).otherwise(f.col("value"))
+    return records.withColumn(_BYTES, record_bytes()).withColumn("value", value)
+
+
 def _summaries(groups: list[Group]) -> list[Any]:
     """The counts and sizes of each group that has records, and the place of its first decoded record."""
     place, is_failed = f.struct("topic", "partition", "offset"), f.isnotnull(ERROR)
-    columns = [f.when(~is_failed, place).alias("place"), is_failed.alias("is_failed"), record_bytes().alias("bytes")]
+    columns = [f.when(~is_failed, place).alias("place"), is_failed.alias("is_failed"), f.col(_BYTES).alias("bytes")]
     parts = [each.records.select(f.lit(number).alias("group"), *columns) for number, each in enumerate(groups)]
     summary = (
         _union(parts)

@@ -75,8 +75,10 @@ class BatchWriter:
         table = self.open_table(frame.sparkSession)
         head = require_sound(table.head())
         with caching() as cached:
-            records = cached(frame.select(*RECORD))
-            records.count()  # once, before several queries use them; a streaming query also expects it
+            records = frame.select(*RECORD)
+            if self.keyed is None or not self.keyed.options:  # otherwise they are cached with their identities
+                records = cached(records)
+                records.count()  # once, before several queries use them
             if head.position == end:
                 return {"records": 0, "dead_letters": 0}
             note = _note_before(table, head, previous, end)

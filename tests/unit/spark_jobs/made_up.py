@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from odradek.client.admin.origins import Origin
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.spark_jobs.connector.offsets.sizes import Sample
 from odradek.spark_jobs.options.read import EARLIEST, Partition, ReadOptions
 from odradek.timer.clock import ManualClock
 
@@ -43,6 +44,8 @@ class MadeUpCluster:
     open_at: dict[Partition, int] = field(default_factory=dict)
     """Where an open transaction begins."""
     copies: dict[str, Origin] = field(default_factory=dict)
+    size_at: Callable[[Partition, int], int] = lambda partition, offset: 100
+    sampled: int = 0
 
     def partitions(self, options: ReadOptions, *, tolerate_missing: bool = False) -> list[Partition]:
         return sorted(p for p in self.ends if options.subscription.matches(p[0]))
@@ -62,6 +65,10 @@ class MadeUpCluster:
 
     def origins(self, topics):
         return {topic: self.copies[topic] for topic in topics if topic in self.copies}
+
+    def samples(self, starts):
+        self.sampled += len(starts)
+        return {p: [Sample(at, at + 1, self.size_at(p, at))] for p, at in starts.items()}
 
     def missing(self, partitions, topic_ids):
         recreated = {topic for topic, known in topic_ids.items() if self.ids.get(topic, known) != known}

@@ -5,19 +5,28 @@ import pytest
 pytest.importorskip("pyspark.sql.streaming.datasource")
 
 from odradek.client.admin.origins import Origin
+from odradek.network.protocol.origin_tags import ORIGINAL, Ancestor
 from odradek.spark_jobs.connector.cluster import DataLossError
-from odradek.spark_jobs.connector.offsets.planning import Range
+from odradek.spark_jobs.connector.offsets.planning import Range, from_json, to_json
 from odradek.spark_jobs.connector.offsets.position import INITIAL, Position
+from odradek.spark_jobs.options.checks import OptionError
 from tests.unit.spark_jobs.connector.reading.test_stream_planner import ALL, NEW_ID, OLD_ID, A, B, planner
 from tests.unit.spark_jobs.made_up import MadeUpCluster
 
 OTHER_ID = b"c" * 16
 UNGUARDED = {"failOnDataLoss": "false"}
 
+KEEP, REWIND = ({"odradek.ahead.of.copy": each} for each in ("keep", "rewind"))
 
-def copy(ends=(10,), of=OLD_ID):
+
+def copy(ends=(10,), of=OLD_ID, **more):
     """It has had 20 records since it was opened."""
-    return MadeUpCluster({}, {A: 30}, ids={"t": NEW_ID}, copies={"t": Origin(of, ends)})
+    return MadeUpCluster({}, {A: 30}, ids={"t": NEW_ID}, copies={"t": Origin(of, ends, **more)})
+
+
+def next_start(cluster, start, **options):
+    stream = planner(cluster, **options)
+    return stream.ranges(start, stream.latest_offset(start, ALL))[0].start
 
 
 def at(offsets, topic_id=OLD_ID, **more):
@@ -74,3 +83,84 @@ def test_a_copy_that_is_being_filled_is_refused(options):
 def test_the_copy_of_another_topic_is_a_recreated_topic():
     with pytest.raises(DataLossError, match="deleted and created again"):
         planner(copy(of=OTHER_ID)).latest_offset(at({A: 3}), ALL)
+
+
+def test_the_advice_says_that_a_checkpoint_does_not_follow_a_rollback():
+    with pytest.raises(DataLossError, match=r"to rewind for one run.*a new checkpoint, and set startingOffsets") as got:
+        next_start(copy(), at({A: 11}))
+    assert "failOnDataLoss" not in str(got.value)
+    assert next_start(copy(), at({A: 11}), **REWIND) == 10
+    with pytest.raises(DataLossError, match="is ahead of"):  # its id shows that it has not read the copy
+        next_start(copy(), at({A: 11}), **KEEP)
+
+
+def test_a_position_continues_across_several_copies_as_far_as_they_have_its_records():
+    cluster = copy((20,), OTHER_ID, earlier=(Ancestor(OLD_ID, (10,)),))
+    assert [next_start(cluster, each) for each in (at({A: 7}), at({A: 10}), at({A: 15}, OTHER_ID))] == [7, 10, 15]
+    assert planner(cluster).ranges(at({A: 7}), at({A: 15}, OTHER_ID)) == [Range("t", 0, 7, 15)]
+    with pytest.raises(DataLossError, match="up to offset 11, but the copy has those records only up to 10"):
+        next_start(cluster, at({A: 11}))
+    assert next_start(cluster, at({A: 11}), **REWIND) == 10
+
+
+def test_a_topic_that_is_filled_again_is_refused_for_its_history_too():
+    with pytest.raises(DataLossError, match="still being filled"):
+        next_start(copy(None, OTHER_ID, earlier=(Ancestor(OLD_ID, (10,)),)), at({A: 3}), **UNGUARDED)
+
+
+@pytest.mark.parametrize("options", [{}, UNGUARDED, REWIND])
+@pytest.mark.parametrize("origin", [ORIGINAL, Origin(OLD_ID, (10,))], ids=["an original", "a copy"])
+def test_a_query_does_not_return_to_the_closed_topic_that_it_has_left(origin, options):
+    cluster = copy()
+    cluster.copies["t"] = origin._replace(successor=OLD_ID)
+    with pytest.raises(DataLossError, match="topic t is closed in this cluster"):
+        next_start(cluster, at({A: 40}), **options)
+    assert next_start(cluster, at({A: 25}, NEW_ID), **options) == 25
+
+
+@pytest.mark.parametrize("options", [{}, UNGUARDED])
+def test_a_position_without_an_id_is_refused_once_beyond_a_copy_that_may_lack_records(options):
+    cluster, start = copy(may_lack=True), to_json({A: 24})
+    with pytest.raises(DataLossError, match=r"may be ahead of .* to rewind for one run.* to keep for one run"):
+        next_start(cluster, start, **options)
+    with pytest.raises(DataLossError, match="may be ahead of"):
+        planner(cluster, **options).ranges(to_json({A: 3}), start)
+    assert [next_start(cluster, start, **options, **each) for each in (KEEP, REWIND)] == [24, 10]
+    for choice in (KEEP, REWIND):
+        end = planner(cluster, **options, **choice).latest_offset(to_json({A: 30}), ALL)
+        assert planner(cluster, **options, **choice).latest_offset(end, ALL) == end == at({A: 30}, NEW_ID)
+        assert planner(cluster, **options).latest_offset(end, ALL) == end
+
+
+@pytest.mark.parametrize(
+    ("origin", "offset"),
+    [({}, 24), ({"may_lack": True}, 10), ({"may_lack": True, "new_starts": (25,)}, 24), ({"ends": None}, 24)],
+    ids=["complete", "level", "in the gap", "being filled"],
+)
+def test_a_position_without_an_id_continues_where_it_skips_nothing(origin, offset):
+    assert next_start(copy(**origin), to_json({A: offset}), **REWIND) == offset
+
+
+def test_a_position_without_an_id_does_not_go_back_to_the_end_of_an_unfinished_copy():
+    with pytest.raises(DataLossError, match="still being filled"):
+        next_start(copy(None), to_json({A: 31}), **UNGUARDED)
+
+
+@pytest.mark.parametrize("options", [{}, UNGUARDED, REWIND])
+def test_a_query_that_tracks_no_ids_is_only_warned(caplog, options):
+    stream = planner(copy(may_lack=True), **{"odradek.track.topic.ids": "false"}, **options)
+    for offset in (24, 26):
+        start = to_json({A: offset})
+        assert stream.ranges(start, stream.latest_offset(start, ALL)) == [Range("t", 0, offset, 30)]
+    assert caplog.text.count("the query may be ahead of the restored or migrated topic t") == 1
+
+
+def test_a_limit_does_not_count_the_offsets_of_a_gap():
+    cluster = copy(new_starts=(10**9,))
+    cluster.ends[A] = 10**9 + 30
+    assert from_json(planner(cluster, maxOffsetsPerTrigger="20").latest_offset(at({A: 10}), None)) == {A: 10**9 + 20}
+
+
+def test_an_unknown_choice_is_refused():
+    with pytest.raises(OptionError, match="expected 'fail', 'keep' or 'rewind'"):
+        planner(copy(), **{"odradek.ahead.of.copy": "true"})

@@ -26,3 +26,14 @@ def test_a_loss_in_a_stream_is_told_without_its_traceback_and_plan():
 def test_the_line_of_a_batch(capsys):
     say_counts(3, {"records": 0, "dead_letters": 1})
     assert capsys.readouterr().err == "batch 3: 0 records, 1 dead letter\n"
+
+
+def test_a_lack_of_memory_is_named_although_the_cleanup_fails_too():
+    def job():
+        try:
+            raise PySparkException("Job aborted: java.lang.OutOfMemoryError: Java heap space")
+        finally:
+            raise ConnectionRefusedError(111, "Connection refused")
+
+    with pytest.raises(click.ClickException, match=r"run out of memory.*spark.driver.memory"), reported_errors():
+        job()

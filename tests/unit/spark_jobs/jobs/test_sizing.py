@@ -10,17 +10,26 @@ import pytest
 
 pytest.importorskip("pyspark.sql.datasource")
 
+from odradek.spark_jobs import spark_versions
 from odradek.spark_jobs.jobs import JOBS
 from odradek.spark_jobs.jobs.sizing import (
     SETTING,
     TASK_BYTES,
     fit_batches,
     fit_shuffle,
+    fit_stream,
     local_bytes,
     shuffle_partitions,
     topic_bytes,
 )
 from odradek.spark_jobs.options.read import ReadOptions
+
+
+def session(master):
+    """It has 8 cores, and a heap of 1 GiB."""
+    runtime = SimpleNamespace(getRuntime=lambda: SimpleNamespace(maxMemory=lambda: 2**30))
+    context = SimpleNamespace(master=master, defaultParallelism=8)
+    return SimpleNamespace(sparkContext=context, _jvm=SimpleNamespace(**{"java.lang.Runtime": runtime}))
 
 
 @pytest.mark.parametrize(
@@ -34,8 +43,23 @@ from odradek.spark_jobs.options.read import ReadOptions
 )
 def test_a_local_master_takes_a_backlog_in_steps(master, given, expected):
     options = ReadOptions.parse({"kafka.bootstrap.servers": "127.0.0.1:1", "subscribe": "t", **given}, streaming=True)
-    spark = SimpleNamespace(sparkContext=SimpleNamespace(master=master))
-    assert fit_batches(spark, options).max_offsets_per_trigger == expected
+    assert fit_batches(session(master), options).max_offsets_per_trigger == expected
+
+
+@pytest.mark.parametrize(
+    ("master", "given", "expected"),
+    [("local[2]", {}, 2**26), ("local", {"MaxBytesPerTrigger": "1g"}, 2**30), ("yarn", {}, 8 * TASK_BYTES)],
+)
+def test_the_jobs_limit_the_bytes_of_a_batch(master, given, expected):
+    source = {"kafka.bootstrap.servers": "127.0.0.1:1", "subscribe": "t", **given}
+    assert fit_batches(session(master), ReadOptions.parse(source, streaming=True)).max_bytes_per_trigger == expected
+    fitted = fit_stream(session(master), source, is_repeating=True)
+    assert ReadOptions.parse(fitted, streaming=True).max_bytes_per_trigger == expected
+
+
+def test_before_spark_4_2_only_a_repeating_query_gets_a_limit(monkeypatch):
+    monkeypatch.setattr(spark_versions, "HAS_ADMISSION_CONTROL", False)
+    assert [len(fit_stream(session("local"), {}, is_repeating=each)) for each in (False, True)] == [0, 1]
 
 
 @pytest.mark.parametrize(
