@@ -26,7 +26,7 @@ from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import F, Files, Launch, kafka_options, say, spark_options, topic_options
 from odradek.spark_jobs.jobs.backup.archive_origins import correct_path, file_name, misplaced_topics
 from odradek.spark_jobs.jobs.backup.keeper import Keeper, complete_schemas, keep_schemas
-from odradek.spark_jobs.jobs.backup.lives import LIFE, in_current_lives, surviving, with_life
+from odradek.spark_jobs.jobs.backup.lives import in_current_lives, surviving, with_life
 from odradek.spark_jobs.jobs.backup.progress import (
     CHECKPOINT,
     STATE,
@@ -38,7 +38,7 @@ from odradek.spark_jobs.jobs.backup.progress import (
 from odradek.spark_jobs.jobs.registry_options import context_option, registry_options
 from odradek.spark_jobs.jobs.sizing import fit_stream, open_for_topics
 from odradek.spark_jobs.options.read import ReadOptions
-from odradek.spark_jobs.tables.formats.delta import COLUMNS, LOG, DeltaArchive
+from odradek.spark_jobs.tables.formats.delta import COLUMNS, LIFE, LOG, DeltaArchive
 from odradek.spark_jobs.tables.jars.selection import with_jars
 
 STAGING = f"{STATE}/staging"

@@ -26,7 +26,7 @@ from odradek.spark_jobs.jobs.archive import format_option, open_archive, with_se
 from odradek.spark_jobs.jobs.backup import target as steps
 from odradek.spark_jobs.jobs.backup.archive_origins import MIXED
 from odradek.spark_jobs.jobs.backup.catalog import Catalog, read_catalog
-from odradek.spark_jobs.jobs.backup.lives import LIFE, Lives, with_life
+from odradek.spark_jobs.jobs.backup.lives import Lives, with_life
 from odradek.spark_jobs.jobs.backup.progress import CHECKPOINT, STATE, noted_lives
 from odradek.spark_jobs.jobs.backup.restored_topics import TargetTopics
 from odradek.spark_jobs.jobs.backup.tombstones import missed_tombstones, read_checks
@@ -34,6 +34,7 @@ from odradek.spark_jobs.jobs.registry_options import registry_options
 from odradek.spark_jobs.jobs.sizing import fit_shuffle, local_bytes, open_fitted
 from odradek.spark_jobs.options.connection import connection_options, open_cluster
 from odradek.spark_jobs.options.read import Partition, ReadOptions
+from odradek.spark_jobs.tables.formats.delta import LIFE
 
 # Where the number and the checksum of a group of records stand: by target topic, and partition where it is kept.
 Place = tuple[str, int]

@@ -20,7 +20,18 @@ from pathlib import Path
 
 from odradek.platform.compiled import MANIFEST, installed_sources, loadable_libraries, manifest_of
 
-PACKAGES = ("client", "copying", "log", "network", "platform", "reporting", "schemas", "spark_jobs", "timer")
+PACKAGES = (
+    "client",
+    "cluster_file",
+    "copying",
+    "log",
+    "network",
+    "platform",
+    "reporting",
+    "schemas",
+    "spark_jobs",
+    "timer",
+)
 MODULES = ("pyspark_odradek.py", "pyspark_odradek_segments.py")
 LIBRARIES = ("webencodings",)
 """Small libraries in pure Python, which the zip carries so that executors need not install them."""

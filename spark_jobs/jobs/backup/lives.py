@@ -11,8 +11,7 @@ from typing import Any, NamedTuple
 
 from odradek.network.protocol import uuids
 from odradek.spark_jobs.connector.offsets.position import Position
-
-LIFE = "life"
+from odradek.spark_jobs.tables.formats.delta import LIFE
 
 
 class Rebirth(NamedTuple):

@@ -17,10 +17,11 @@ from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.spark_jobs.driver.session import Files, say
 from odradek.spark_jobs.jobs.backup.catalog import Catalog, Commit, Topic
 from odradek.spark_jobs.jobs.backup.levels import read_levels
-from odradek.spark_jobs.jobs.backup.lives import LIFE, Lives, life_at
+from odradek.spark_jobs.jobs.backup.lives import Lives, life_at
 from odradek.spark_jobs.jobs.backup.restored_topics import restored_settings
 from odradek.spark_jobs.jobs.backup.schemas import Schemas, import_schemas
 from odradek.spark_jobs.jobs.backup.subjects import archived_subjects, around
+from odradek.spark_jobs.tables.formats.delta import LIFE
 
 _WAY_OUT = "Nothing was restored. To restore the records although they may decode wrongly, add --no-schemas"
 

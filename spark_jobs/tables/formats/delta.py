@@ -13,7 +13,6 @@ import click
 
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import Files, class_is_there, is_connect
-from odradek.spark_jobs.jobs.backup.lives import LIFE
 from odradek.spark_jobs.tables.jars.selection import DELTA, DELTA_SETTINGS, format_jars
 from odradek.spark_jobs.tables.sql import execute, quoted
 
@@ -24,6 +23,8 @@ COLUMNS = (
     "key binary, value binary, partition int, offset bigint, timestamp timestamp, timestampType int, "
     "headers array<struct<key:string,value:binary>>, topic string, date string, hour string"
 )
+LIFE = "life"
+"""A further column, from the batch on in which a topic first uses an offset again."""
 SETTINGS = DELTA_SETTINGS
 """What a session needs beside the jar."""
 _CLASS = SETTINGS["spark.sql.extensions"]
