@@ -5,7 +5,6 @@ import json
 from unittest.mock import Mock
 
 import pytest
-from confluent_kafka import Consumer
 from confluent_kafka import TopicPartition as Position
 
 import odradek
@@ -14,75 +13,13 @@ from odradek.client.groups.share_offsets import progress_of, set_start_offsets, 
 from odradek.cluster_file.export import read_cluster
 from odradek.copying.settings import settings_of
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
-from odradek.network.protocol.errors import ErrorCode
-from tests.support import kafka4, wire
+from odradek.network.client.group_offsets import fetch_offsets
+from tests.support import wire
 from tests.support.commands import run
-from tests.support.polling import TIMEOUT_S, eventually
+from tests.support.moves import Move, commit, committed, member, two_clusters
+from tests.support.polling import TIMEOUT_S
 from tests.support.registry import avro, running_registry
-from tests.support.replication import QUIET
 from tests.support.transactions import transactional_producer
-
-SECURED = {"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "allow.everyone.if.no.acl.found": "true"}
-SOURCE_DEFAULTS = {"log.retention.ms": "-1", "message.max.bytes": "5000000", "log.cleanup.policy": "compact,delete"}
-
-
-class Move:
-    def __init__(self, old, new):
-        self.old, self.new = old, new
-
-    def run(self, *options):
-        return run("migrate", "--from", self.old.bootstrap, "-b", self.new.bootstrap, "--quiet-ms", "50", *options)
-
-    def ok(self, *options):
-        done = self.run(*options)
-        assert done.code == 0, done
-        return done
-
-    def topic(self, count=10, name=None, **options):
-        """A topic at the source, with so many records in partition 0."""
-        name = self.old.create_topic(name, **options)
-        self.write(name, count)
-        return name
-
-    def write(self, topic, count):
-        for _ in range(count):
-            assert not wire.produce(self.old.brokers[0], topic, wire.batch([b"v"], keys=[b"k"])).error_code
-
-    def is_open(self, topic):
-        with self.new.client() as client:
-            return not read_origins(client, [topic])[topic].is_filling
-
-    def end(self, topic):
-        return wire.list_offset(self.new.brokers[0], topic, -1).offset
-
-
-def commit(cluster, group, topic, offset, metadata=""):
-    with cluster.client() as client:
-        assert commit_offsets(client, group, {(topic, 0): (offset, metadata)}) == {(topic, 0): ErrorCode.NONE}
-
-
-def committed(cluster, group, topic):
-    with cluster.client() as client:
-        return fetch_offsets(client, group, [(topic, 0)])[topic, 0][1:]
-
-
-@contextlib.contextmanager
-def member(cluster, group, topic):
-    settings = {"bootstrap.servers": cluster.bootstrap, "group.id": group, "enable.auto.commit": False}
-    with contextlib.closing(Consumer(settings | QUIET)) as consumer:
-        consumer.subscribe([topic])
-        eventually(lambda: consumer.poll(0.05) or consumer.assignment(), "an assignment")
-        yield consumer
-
-
-@contextlib.contextmanager
-def two_clusters(zookeeper, directory):
-    def running(name, settings):
-        return kafka4.running_kafka4("odradek", directory / name, f"{zookeeper}/{wire.fresh_name(name)}", settings)
-
-    with running("old", SECURED | SOURCE_DEFAULTS) as old, running("new", SECURED) as new:
-        yield Move(old, new)
 
 
 @pytest.fixture(scope="module")
@@ -183,7 +120,7 @@ def test_an_open_transaction_is_named_and_keeps_all_topics_closed(move):
     assert move.end(topic) == 12
 
 
-@pytest.mark.parametrize("use", ["is being written", "is committing offsets", "has members that have not committed"])
+@pytest.mark.parametrize("use", ["is being written", "is committing offsets", "has members"])
 def test_a_source_in_use_keeps_the_topics_closed(move, monkeypatch, use):
     topic = move.topic()
     commit(move.old, topic, topic, 1)
@@ -191,7 +128,7 @@ def test_a_source_in_use_keeps_the_topics_closed(move, monkeypatch, use):
         meanwhile = {
             "is being written": lambda: move.write(topic, 1),
             "is committing offsets": lambda: commit(move.old, topic, topic, 2),
-            "has members that have not committed": lambda: stack.enter_context(member(move.old, topic, topic)),
+            "has members": lambda: stack.enter_context(member(move.old, topic, topic)),
         }[use]
         monkeypatch.setattr("odradek.copying.migration.finishing.pause", lambda *_: meanwhile())
         refused = move.run("--topic", topic, "--finish")
@@ -259,8 +196,8 @@ def test_a_dry_run_says_that_a_target_without_an_authorizer_gets_no_acls(move, m
     acl = "acls add --principal User:ann --group audit --operation read"
     assert run(*acl.split(), "-b", move.old.bootstrap).code == 0
     lost = "Not moved: the ACLs, because the target has no authorizer"
-    assert lost in Move(move.old, make_cluster(["odradek"])).ok("--dry-run").out
-    assert lost not in move.ok("--dry-run").out
+    assert lost in Move(move.old, make_cluster(["odradek"])).run("--dry-run").out
+    assert lost not in move.run("--dry-run").out
 
 
 def test_a_source_that_needs_a_login_names_its_own_option(move):

@@ -4,8 +4,6 @@ import contextlib
 import itertools
 import re
 import shlex
-import subprocess
-import sys
 import threading
 
 import pytest
@@ -13,8 +11,9 @@ from confluent_kafka import Consumer
 
 from tests.reference import kafka
 from tests.support import kafka4, wire
-from tests.support.cluster import python_environment, running_cluster
+from tests.support.cluster import running_cluster
 from tests.support.commands import run
+from tests.support.moves import following
 from tests.support.paths import ROOT
 from tests.support.polling import TIMEOUT_S, eventually
 from tests.support.replication import QUIET
@@ -94,18 +93,6 @@ def running_source(kind, directory, chroot):
         kafka.require()
         return running_cluster(["kafka"], directory, chroot)
     return kafka4.running_kafka4(kind, directory, chroot)
-
-
-@contextlib.contextmanager
-def following(arguments, output):
-    with output.open("a") as file:
-        command = [sys.executable, "-m", "odradek", *arguments]
-        process = subprocess.Popen(command, stdout=file, stderr=file, env=python_environment(), cwd=ROOT)
-    try:
-        yield process
-    finally:
-        process.kill()
-        process.wait()
 
 
 @pytest.mark.timeout(600)
