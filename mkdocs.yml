@@ -109,10 +109,14 @@ nav:
           - Reassigning partitions: operations/moving-partitions.md
           - ZooKeeper outage or data loss: operations/lost-zookeeper.md
           - Backup and restore: operations/backup-and-restore.md
+          - Undoing bad records: operations/bad-records.md
+          - Keeping a standby: operations/standby.md
+          - A site is lost: operations/lost-site.md
   - Monitoring:
       - Health checks: monitoring/health.md
       - Web console: monitoring/console.md
       - Metrics and dashboards: monitoring/metrics.md
+      - Standbys and backups: monitoring/standby-and-backups.md
       - Client metrics: monitoring/client-telemetry.md
       - Logging: monitoring/logging.md
   - Security:

@@ -104,7 +104,7 @@ def test_revocations_and_quotas_are_followed_and_other_differences_named(move, f
     ):
         administer(move.old, line)
     administer(move.old, "configs set --user ann producer_byte_rate=2000")
-    administer(move.old, "configs unset --user ann consumer_byte_rate")
+    administer(move.old, "configs delete --user ann consumer_byte_rate")
     quotas = lambda: administer(move.new, "configs describe --user ann")  # noqa: E731
     eventually(lambda: "2000" in quotas() and "consumer_byte_rate" not in quotas(), follower.said)
     eventually(lambda: acls_of(move.new, "User:ann") == [("deny", "delete", "billing", "literal")], follower.said)

@@ -27,15 +27,16 @@ def settled(call):
         try:
             call(TIMEOUT_S)
         except KafkaException as error:
-            if not error.args[0].retriable():
-                assert error.args[0].txn_requires_abort(), error
+            if error.args[0].txn_requires_abort():
                 return False
+            if not error.args[0].retriable():
+                raise
         else:
             return True
 
 
 class Shop:
-    """A till writes orders all the time. Between switches, `billing` turns some into invoices and `audit` reads some."""
+    """A till writes orders all the time. Between switches, `billing` makes some invoices and `audit` reads some."""
 
     def __init__(self, chance):
         self.chance, self.numbers = chance, itertools.count()
