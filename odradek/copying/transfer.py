@@ -68,13 +68,17 @@ class Transfer:
         self._specs: Mapping[str, TopicSpec] = {}
         self._accepted: set[Drift] = set()
         self._imported: Subjects | None = None
+        self._held: Subjects | None = None
+        """What the registry had at the last reading."""
 
     def read_target(self, wanted: Inventory, selection: Selection | None = None) -> Inventory:
         """Read the inventory of the target, with the selected topics or else with the wanted ones."""
         names = frozenset(map(self.terms.name_of, wanted.topics))
         found = read_progress(self.client, selection or Selection(names))
         found = as_target(with_definitions(found, self.client, lambda _: None), self.client, names)
-        return replace(found, subjects=read_subjects(self._registry) if self._registry and wanted.subjects else None)
+        if self._registry and wanted.subjects:
+            self._held = read_subjects(self._registry, known=self._held)
+        return replace(found, subjects=self._held)
 
     def current_terms(self) -> Terms:
         """Return the terms with all that has been found and done so far."""

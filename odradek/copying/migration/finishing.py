@@ -91,6 +91,7 @@ def _copy_rest(migration: Migration, now: Inventory) -> Plan:
     plan = migration.take_up(migration.survey(now), CLOSING_WAIT_MS)
     migration.copy_records(plan.admitted, closing=True)
     transfer.fail(copier.failures)
+    transfer.bring_positions(plan.positions)
     topics = dict(plan.wanted.topics)
     for name, followed in copier.topics.items():  # retention goes on at a source that is at rest
         if len(followed.starts) == len(topics[name].starts):

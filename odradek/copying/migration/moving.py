@@ -22,7 +22,7 @@ from odradek.copying.migration.reclaiming import reclaim, unrelated
 from odradek.copying.offsets import partitions_of
 from odradek.copying.results import behind, copy_results, holders
 from odradek.copying.selection import Selection
-from odradek.copying.subjects import read_subjects
+from odradek.copying.subjects import Subjects, read_subjects
 from odradek.copying.topics import is_internal
 from odradek.copying.transfer import Transfer
 from odradek.log.topic_partition import TopicPartition
@@ -52,6 +52,7 @@ class Migration:
         self._knows_of_schemas = without_schemas or registry is not None
         self._follows = follows
         self.copier = transfer.copier(ClusterSource(source), ())
+        self._subjects: Subjects | None = None
         self._groups: Collection[Group] = ()
         self._progress: dict[str, Origin] = {}
         """As of the last round that has ended."""
@@ -67,7 +68,9 @@ class Migration:
         source, transfer = self.source, self.transfer
         wanted = with_definitions(progress or self.read_source(), source, transfer.audience.warn)
         wanted = as_source(wanted, source, self.selection, has_registry=self._knows_of_schemas)
-        wanted = replace(wanted, subjects=read_subjects(self._registry) if self._registry else None)
+        if self._registry:
+            self._subjects = read_subjects(self._registry, known=self._subjects)
+        wanted = replace(wanted, subjects=self._subjects)
         present = transfer.read_target(wanted, self.selection)
         if self._follows:  # once the target serves, its groups' rights and its quotas are no longer the source's
             is_serving = any(
