@@ -61,8 +61,8 @@ help:
 
 # The other core byte-compiles the product meanwhile, which brokers that start together would each do.
 $(VENV)/bin/python:
-	@command -v $(PYTHON) >/dev/null || { echo "odradek: $(PYTHON) is not installed; install Python 3.11 to 3.14, or say make PYTHON=..."; exit 1; }
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "odradek: $(PYTHON) is older than 3.11; install 3.11 to 3.14, or say make PYTHON=..."; exit 1; }
+	@command -v $(PYTHON) >/dev/null || { echo "odradek: $(PYTHON) is not installed; install Python 3.11 to 3.15, or say make PYTHON=..."; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "odradek: $(PYTHON) is older than 3.11; install 3.11 to 3.15, or say make PYTHON=..."; exit 1; }
 	@$(PYTHON) -c 'import venv, ensurepip' 2>/dev/null || { echo "odradek: $(PYTHON) has no venv module; on Debian: apt-get install python3-venv"; exit 1; }
 	$(call beside,$(PYTHON) -m compileall -qq $(filter-out spark_jobs,$(PRODUCT)) || true,$(PYTHON) -m venv $(VENV))
 

@@ -44,7 +44,7 @@ _JOBS = {
         "acls": ("odradek.cli.admin.acls", "List, add and remove access control lists."),
     },
     "Operate a cluster": {
-        "migrate": ("odradek.cli.copying.migrate", "Move topics from any Kafka cluster, with their offsets."),
+        "migrate": ("odradek.cli.copying.migrate", "Move topics from Kafka with their offsets, or keep a standby."),
         "cluster": ("odradek.cli.cluster.command", "Describe the cluster and check its health."),
         "brokers": ("odradek.cli.replicas.brokers", "List, rebalance and decommission brokers."),
         "reassign": ("odradek.cli.replicas.reassign", "Move replicas between brokers."),

@@ -1,4 +1,4 @@
-"""``odradek migrate``: move topics from any Kafka cluster with their offsets, keep a standby, and switch to it."""
+"""``odradek migrate``: move topics from Kafka with their offsets, keep a standby, and switch to it."""
 
 from __future__ import annotations
 
@@ -154,7 +154,7 @@ def command(
     bootstrap_server: str,
     **options: Any,
 ) -> None:
-    """Move topics, groups, ACLs, quotas and schemas from any Kafka cluster, and keep every offset.
+    """Move topics, groups, ACLs, quotas and schemas from Odradek or Kafka 2.4 or later, and keep every offset.
 
     It follows the source until it is interrupted, so the target can be a standby. The copies reject producers until the
     command is run with --finish. Only --close-source and --give-up write to the source. After any failure, run the
