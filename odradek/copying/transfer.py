@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from odradek.client.admin.origins import Origin, require_filling
 from odradek.cluster_file.edits import Drift, Edit, Site
 from odradek.cluster_file.model import TopicSpec
+from odradek.cluster_file.rollout import OvertakenError
 from odradek.cluster_file.sections.topics import TopicCreation
 from odradek.copying.copier.cluster_target import ClusterTarget
 from odradek.copying.copier.marks import Opening, mark_empty, note_progress, open_copies, opened_history
@@ -112,8 +113,8 @@ class Transfer:
 
     def prepare(self, plan: Plan) -> Plan:
         """Create and mark the topics, and bring their definitions. Returns the plan without those that have failed."""
+        plan = self._create(plan)
         self._specs = plan.specs
-        self._send([each for each in plan.edits if isinstance(each, TopicCreation)])
         sources, marks = {}, {}
         for name in plan.topics_that_are(Standing.MISSING, Standing.EMPTY, Standing.FILLING):
             theirs, here = plan.wanted.topics[name], self.terms.name_of(name)
@@ -204,6 +205,18 @@ class Transfer:
             }
             note_progress(self.client, {self.terms.name_of(name): each for name, each in checked.items()})
         return self.open(self.settle(plan.wanted), may_lack=True)
+
+    def _create(self, plan: Plan) -> Plan:
+        """Create the missing topics. If a client has created one meanwhile, go on with a new plan, and return that."""
+        for left in reversed(range(_COMPARISONS)):
+            try:
+                self._send([each for each in plan.edits if isinstance(each, TopicCreation)])
+                break
+            except OvertakenError:
+                if not left:
+                    raise
+            self.confirm(plan := self.plan(plan.wanted, self.read_target(plan.wanted)))
+        return plan
 
     def _define(self, plan: Plan) -> None:
         self._send([each for each in plan.edits if not isinstance(each, TopicCreation)])
