@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
@@ -32,7 +33,9 @@ def find_losses(runs: Iterable[tuple[RunEntry, SavedRun]], existing: Collection[
     for entry, run in runs:
         for name, topic in run.topics.items():
             if name in later:
-                what = _loss(topic, entry.created_ms, later[name][1], later[name][0])
+                # By the time of a much later run, retention would have deleted what is known to have been lost.
+                later_ms = min(later[name][0], entry.losses.get(name, later[name][0]))
+                what = _loss(topic, entry.created_ms, later[name][1], later_ms)
             else:
                 what = None if existing is None or name in existing else "has been deleted"
             if what and topic.size and not name.endswith(_OF_STREAMS):
@@ -59,7 +62,20 @@ def _loss(earlier: SavedTopic, earlier_ms: int, later: SavedTopic, later_ms: int
         return "has begun to be compacted"
     if any(_has_lost_records(before, after, earlier.settings, later_ms) for before, after, _ in pairs):
         return "has lost records that its retention would have kept"
+    if any(_will_lose_records(before, earlier.settings, later.settings, later_ms) for before, _, _ in pairs):
+        return "has got a retention that deletes its records"
     return None
+
+
+def _will_lose_records(saved: SavedPartition, before: TopicSettings, after: TopicSettings, now_ms: int) -> bool:
+    """A run may come between a change of the retention and its first deletion. The next would take that for usual."""
+
+    def limit(settings: TopicSettings, name: str) -> float:
+        return math.inf if (value := settings.retention(name)) is None else value
+
+    ages = (now_ms - each for each in saved.timestamps)
+    is_too_large = limit(after, RETENTION_BYTES) < min(saved.size, limit(before, RETENTION_BYTES))
+    return is_too_large or any(limit(after, RETENTION_MS) < age <= limit(before, RETENTION_MS) for age in ages)
 
 
 def _has_lost_records(before: SavedPartition, after: SavedPartition, settings: TopicSettings, now_ms: int) -> bool:
