@@ -183,6 +183,8 @@ class CatalogWriter:
             self.catalog = Catalog()
         if self.catalog.beat:
             pause(clock, _SILENCE_MS)
+            if read_catalog(store)[1] != self._version:  # a store that ignores conditional writes would not tell
+                raise self._occupied()
         self.number = self.catalog.number + 1
         self._change(replace(self.catalog, number=self.number))
 
@@ -250,6 +252,9 @@ class CatalogWriter:
         while keys := list(islice(unneeded, _DELETED_AT_ONCE)):
             self._store.delete(keys)
 
+    def _occupied(self) -> CommandError:
+        return CommandError(f"another run is writing to {self._store}; wait until it has ended")
+
     def _new_beat(self) -> str:
         return self._chance.randbytes(8).hex()
 
@@ -267,7 +272,7 @@ class CatalogWriter:
         except Conflict:
             found, version = read_catalog(self._store)
             if found not in self._unsure:
-                raise CommandError(f"another run is writing to {self._store}; wait until it has ended") from None
+                raise self._occupied() from None
             self._version = version if found == catalog else self._store.replace(CATALOG, catalog.to_bytes(), version)
         self.catalog, self._unsure = catalog, []
 
