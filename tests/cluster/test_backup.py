@@ -20,13 +20,11 @@ from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.timer.clock import SystemClock
 from tests.operations.pages import blocks_in, fenced, page_text
 from tests.support import commands, wire
-from tests.support.backups import backup, content, earlier_by, transact
+from tests.support.backups import DAY_MS, SECURED, backup, content, earlier_by, transact
 from tests.support.cluster import python_environment
 from tests.support.polling import eventually
 
 PAGE = "backup-and-restore.md"
-DAY_MS = 86_400_000
-SECURED = {"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "allow.everyone.if.no.acl.found": "true"}
 
 
 @pytest.fixture(scope="module")
