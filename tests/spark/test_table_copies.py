@@ -1,15 +1,16 @@
-"""A table continues exactly in a topic that `odradek backup restore` has brought back, unless it is ahead of it."""
+"""A table continues exactly in a restored or migrated topic, unless it is ahead of it."""
 
 import json
 
 import pytest
 
 from odradek.network.protocol.origin_tags import Ancestor
-from tests.spark.tables import Record, committed_records, read_table, send, way_back
+from tests.spark.tables import Record, committed_records, read_table, send, table_command, way_back
 from tests.spark.test_table import job, kind  # noqa: F401
 from tests.spark.test_table_recovery import Pipeline
 from tests.spark.topics import copy_in_place, fill, make_topic
 from tests.support.commands import run
+from tests.support.moves import two_clusters
 
 # ruff: noqa: F811
 
@@ -66,6 +67,36 @@ def test_a_rollback_to_before_a_migration_after_a_later_restore(job, kind, clust
     job.sql(back)
     assert job.run(*pipeline.command)["records"] == 2
     pipeline.check()
+
+
+def test_a_table_stays_exact_across_planned_switches_there_and_back(job, kind, zookeeper, tmp_path):
+    path, sent = tmp_path / "table", []
+    with two_clusters(zookeeper, tmp_path) as move:
+        topic = make_topic(move.old, 2, **{"cleanup.policy": "delete"})
+
+        def write(cluster):
+            values = [b"%d" % number for number in range(len(sent), len(sent) + 4)]
+            send(cluster, topic, [Record(b"k", each, at % 2) for at, each in enumerate(values)])
+            send(cluster, topic, [Record(b"k", b"aborted")], abort=True)
+            sent.extend(values)
+
+        def switch(way):
+            write(way.old)
+            way.ok("--topic", topic, "--finish", "--close-source", "--transaction-wait-ms", "60s")
+            write(way.new)
+
+        def command(cluster):
+            return table_command(cluster, kind, path, topic, "--no-compact")
+
+        write(move.old)
+        assert job.run(*command(move.old))["records"] == 4
+        switch(move)
+        assert job.run(*command(move.new))["records"] == 8
+        assert f"topic {topic} is closed in this cluster" in job.fail(*command(move.old))
+        for way in (move.back, move, move.back):  # the job does not run in between
+            switch(way)
+        assert job.run(*command(move.old))["records"] == 24
+    assert sorted(read_table(kind, path)["value"].to_pylist()) == sorted(sent)
 
 
 def own_stream(spark, path, checkpoint, options):
