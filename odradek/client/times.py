@@ -46,6 +46,11 @@ def parse_datetime(text: str) -> int | None:
     return None
 
 
+def time_text(time_ms: int) -> str:
+    """Return a time as ISO 8601, in whole seconds."""
+    return datetime.fromtimestamp(time_ms // 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
 def duration_ms(text: str, option: str) -> int:
     """`parse_duration` for the value of an option. Raises CommandError."""
     milliseconds = parse_duration(text)

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
 from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, alter_configs, describe_configs
-from odradek.cluster_file.translation import translated
+from odradek.cluster_file.translation import CONTENT_DEFAULTS, translated
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
@@ -21,7 +21,6 @@ LIMITS = (RETENTION_MS, RETENTION_BYTES, SIZE_LIMIT, TOMBSTONE_MS, "min.compacti
 """The higher one of these is, the more a topic holds."""
 DECIDING = (POLICY, *LIMITS)
 """These decide which records a topic keeps, so a copy cannot go without one."""
-_OF_THE_CONTENT = {TIMESTAMP_TYPE, *DECIDING}
 _OF_THE_CLUSTER = (
     "leader.replication.throttled.",
     "follower.replication.throttled.",
@@ -47,7 +46,7 @@ class TopicSettings(NamedTuple):
         for each in configs:
             if each.value is not None and each.config_source == _OF_THE_TOPIC:
                 found.own[each.name] = each.value
-            elif each.value is not None and each.name in _OF_THE_CONTENT:
+            elif each.value is not None and each.name in CONTENT_DEFAULTS:
                 found.inherited[each.name] = each.value
         return found
 

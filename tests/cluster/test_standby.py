@@ -1,6 +1,7 @@
 """A following `odradek migrate` keeps a standby through outages and changes, and leaves what has been opened."""
 
 import contextlib
+import shutil
 import sys
 from unittest import mock
 
@@ -154,3 +155,17 @@ def test_a_follower_that_is_restarted_after_a_failover_names_the_topic_and_leave
         until_said(follow(way), f"topic {topic} is not moved: it is open to producers on the target")
     assert (origin_of(move.old, topic), move.is_open(topic), acls_of(move.new, "User:ann")) == (None, True, [])
     assert [committed(each, "billing", topic)[0] for each in (move.old, move.new)] == [8, 9]
+
+
+def test_an_empty_replacement_of_the_source_revokes_nothing(move, follow):
+    move.topic()
+    administer(move.old, "acls add --principal User:ann --group billing --operation read")
+    follower = follow(move)
+    (broker,) = move.old.brokers
+    broker.stop()
+    for directory in broker.log_dirs:
+        shutil.rmtree(directory)
+    broker.settings["zookeeper.connect"] += "-replaced"
+    broker.start()
+    until_said(follower, "the source is now the cluster")
+    assert len(acls_of(move.new, "User:ann")) == 1

@@ -31,9 +31,9 @@ from odradek.cli.terminal.copy_progress import throttle_option
 from odradek.cli.terminal.output import document, is_for_people, line, note, rows, warn
 from odradek.cli.terminal.plans import plan_text
 from odradek.client.errors import CommandError
-from odradek.client.times import timestamp_ms
+from odradek.client.times import time_text, timestamp_ms
 from odradek.cluster_file.edits import Drift
-from odradek.copying.backup.catalog import RunEntry, time_text
+from odradek.copying.backup.catalog import RunEntry
 from odradek.copying.backup.choosing import choose_run
 from odradek.copying.backup.restoring import Restorable
 from odradek.copying.inventory.model import Inventory

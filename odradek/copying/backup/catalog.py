@@ -12,10 +12,10 @@ import threading
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field, replace
-from datetime import UTC, datetime
 from itertools import islice
 
 from odradek.client.errors import CommandError
+from odradek.client.times import time_text
 from odradek.copying.backup.runs import RECORDS, SavedRun, SavedTopic
 from odradek.copying.selection import Selection
 from odradek.log.records.batch import Buffer
@@ -78,11 +78,6 @@ class RunEntry:
         """All that keeps it from being whole."""
         topics = [f"topic {name}: {reason}" for name, reason in sorted(self.failures.items())]
         return topics + self.lacks + ["its other topics, which --keep has deleted"] * (self.only is not None)
-
-
-def time_text(time_ms: int) -> str:
-    """Return a time as ISO 8601, in whole seconds."""
-    return datetime.fromtimestamp(time_ms // 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 @dataclass(frozen=True)

@@ -14,7 +14,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 
-from odradek.copying.backup.catalog import RunEntry, readable_runs, time_text
+from odradek.client.times import time_text
+from odradek.copying.backup.catalog import RunEntry, readable_runs
 from odradek.copying.backup.losses import find_losses
 from odradek.copying.backup.runs import SavedRun
 from odradek.log.remote.store.interface import Store

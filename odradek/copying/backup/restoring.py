@@ -8,8 +8,9 @@ from dataclasses import dataclass, field, replace
 from itertools import zip_longest
 
 from odradek.client.errors import CommandError
+from odradek.client.times import time_text
 from odradek.cluster_file.edits import Drift
-from odradek.copying.backup.catalog import RunEntry, read_run, readable_runs, time_text
+from odradek.copying.backup.catalog import RunEntry, read_run, readable_runs
 from odradek.copying.backup.cuts import find_cuts
 from odradek.copying.backup.files_source import FilesSource
 from odradek.copying.backup.losses import continues

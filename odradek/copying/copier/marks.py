@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from odradek.client.admin.open_transactions import name_holders
 from odradek.client.admin.origins import Origin, read_origins, settled_ends, write_origins
+from odradek.client.admin.topics import delete_topics
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.copying.copier.appender import PieceAppender
@@ -22,7 +23,6 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.origin_tags import Ancestor
 from odradek.network.protocol.uuids import ZERO_UUID
@@ -134,10 +134,9 @@ def closing_topics(
 def delete_copy(client: ClusterClient, name: str) -> None:
     """Delete a topic in order to copy it afresh, and wait until no broker lists it."""
     timeout_ms, clock = client.failover_timeout_ms, client.clock
-    request = DeleteTopicsRequest(topics=[DeleteTopicState(name=name)], topic_names=[name], timeout_ms=timeout_ms)
-    (result,) = client.call_controller(request, timeout_ms + client.request_timeout_ms).responses
-    if result.error_code not in (ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
-        reason = describe(result.error_code, result.error_message)
+    ((code, message),) = delete_topics(client, [name], client.request_timeout_ms // 2)
+    if code not in (ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.REQUEST_TIMED_OUT):
+        reason = describe(code, message)
         raise CommandError(f"cannot delete topic {name} on the target in order to copy it afresh: {reason}")
     deadline = clock.monotonic_ms() + timeout_ms
     question = MetadataRequest(topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=False)

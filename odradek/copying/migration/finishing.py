@@ -59,13 +59,11 @@ def switch(migration: Migration, plan: Plan, wait_ms: int) -> Outcome:
     selected = plan.standings.keys()  # also those that an earlier `--finish` has opened
     now, copies = migration.read_source(), read_progress(target, migration.selection)
     _require_all(
-        now.unread_topics
-        | {name: "it has gone" for name in selected if name not in now.topics or name not in copies.topics}
+        now.unread_topics | dict.fromkeys(selected - (now.topics.keys() & copies.topics.keys()), "it has gone")
     )
     _require_stopped(migration, now, names)
-    if not plan.terms.allow_risky and (
-        active := {it.name for it in within(now.groups, names)} & {*copies.active_groups}
-    ):
+    active = {group.name for group in within(now.groups, names)}.intersection(copies.active_groups)
+    if active and not plan.terms.allow_risky:
         raise CommandError(f"no topic was opened, because group {min(active)} has members on the target")
     migration.copy_records(names)
     origins = {name: now.topics[name].origin for name in selected}

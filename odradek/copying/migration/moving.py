@@ -10,6 +10,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 
 from odradek.client.admin.origins import Origin, read_origins
+from odradek.client.errors import CommandError
 from odradek.copying.copier.cluster_source import ClusterSource
 from odradek.copying.copier.marks import note_progress
 from odradek.copying.groups import Group, Positions, read_positions, within
@@ -52,6 +53,7 @@ class Migration:
         self._knows_of_schemas = without_schemas or registry is not None
         self._follows = follows
         self.copier = transfer.copier(ClusterSource(source), ())
+        self._cluster_id = ""
         self._subjects: Subjects | None = None
         self._groups: Collection[Group] = ()
         self._progress: dict[str, Origin] = {}
@@ -60,8 +62,15 @@ class Migration:
     def read_source(self, patience_ms: int | None = None, *, is_at_rest: bool = False) -> Inventory:
         """Read the source's positions and offsets; see `read_progress`."""
         found = read_progress(self.source, self.selection, self._groups, patience_ms=patience_ms, is_at_rest=is_at_rest)
+        self._require_same_source(found.cluster_id)
         self._groups = within(found.groups, found.topics).keys() | (self._groups if found.unread_groups else ())
         return found
+
+    def _require_same_source(self, cluster_id: str) -> None:
+        """An empty replacement at the source's address must not revoke the target's rights and quotas."""
+        self._cluster_id = self._cluster_id or cluster_id
+        if cluster_id != self._cluster_id:
+            raise CommandError(f"the source is now the cluster {cluster_id}, and no longer {self._cluster_id}")
 
     def survey(self, progress: Inventory | None = None) -> Plan:
         """Read the rest of the source and all of the target, and return the checked plan."""
@@ -71,6 +80,7 @@ class Migration:
         if self._registry:
             self._subjects = read_subjects(self._registry, known=self._subjects)
         wanted = replace(wanted, subjects=self._subjects)
+        self._require_same_source(source.metadata([]).cluster_id or "")  # the last answers may be a replacement's
         present = transfer.read_target(wanted, self.selection)
         if self._follows:  # once the target serves, its groups' rights and its quotas are no longer the source's
             is_serving = any(
@@ -104,6 +114,10 @@ class Migration:
             for name, topic in copier.topics.items()
             if (checked_ends := copier.checked_ends(name)) or topic.is_compacted
         }
+
+    def forget_copier(self) -> None:
+        """Go on from what the target has, and not from what the copier remembers."""
+        self.copier, self._progress = self.transfer.copier(ClusterSource(self.source), ()), {}
 
     def note_progress(self) -> None:
         """Store what a later run cannot see in the copies.

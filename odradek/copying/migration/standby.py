@@ -6,6 +6,7 @@ neither holds the other up.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
@@ -13,8 +14,8 @@ from typing import NamedTuple
 
 from odradek.client.admin.open_transactions import LASTING_MS
 from odradek.client.errors import CommandError
+from odradek.client.times import time_text
 from odradek.cluster_file.export import ACLS, QUOTAS
-from odradek.copying.copier.cluster_source import ClusterSource
 from odradek.copying.groups import FAILURES
 from odradek.copying.inventory.checks import Refusals
 from odradek.copying.inventory.model import Inventory
@@ -23,6 +24,7 @@ from odradek.copying.inventory.reading import read_progress
 from odradek.copying.migration.moving import Migration, stalled
 from odradek.copying.offsets import HIGH_WATERMARK, offsets_at
 from odradek.copying.results import behind, holders
+from odradek.copying.settings import TOMBSTONE_MS
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ProtocolError
 from odradek.schemas.errors import RegistryError
@@ -33,6 +35,7 @@ ROUND_MS, POSITIONS_MS, DEFINITIONS_MS = 250, 3_000, 30_000
 """The pauses between two rounds of records, two updates of the positions, and at most between two of the rest."""
 _PATIENCE_MS = 10_000
 """For how long a partition may be without a leader before its topic is left out of the rounds."""
+_DIGITS = re.compile(r"\d+")
 _RETRY_MS = 1_000
 _OUTAGES = (*FAILURES, ProtocolError, RegistryError)
 _SCHEMAS = TopicPartition("_schemas", 0)
@@ -98,22 +101,30 @@ class Standby:
         self._adopt(self.plan)
         surveys = Worker("migrate-surveys", self._survey, clock)
         surveys.start()
-        noted_ms, retried = clock.monotonic_ms(), self.plan
+        noted_ms, followed = clock.monotonic_ms(), self.plan
         try:
             while (plan := self.plan).admitted or plan.refused or not plan.standings:
                 with self._attempt(RECORDS):
-                    if plan is not retried:
-                        migration.copier.retry()
-                        retried = plan
+                    if plan is not followed:
+                        self._change_over(followed, plan)
+                        followed = plan
                     self._copy(plan)
                     if clock.monotonic_ms() - noted_ms >= DEFINITIONS_MS:
                         migration.note_progress()
                         noted_ms = clock.monotonic_ms()
                 if RECORDS in self._problems:  # what was under way is unknown
-                    migration.copier = migration.transfer.copier(ClusterSource(migration.source), ())
+                    migration.forget_copier()
                 pause(clock, _RETRY_MS if RECORDS in self._problems else ROUND_MS)
         finally:
             surveys.stop()
+
+    def _change_over(self, before: Plan, plan: Plan) -> None:
+        """Retry the failed topics. A copier is replaced if what it remembers of a topic has changed."""
+        if _remembered(before).items() <= _remembered(plan).items():
+            self.migration.copier.retry()
+        else:
+            self.migration.note_progress()
+            self.migration.forget_copier()
 
     def _copy(self, plan: Plan) -> None:
         migration, began_ms = self.migration, self.migration.source.clock.wall_ms()
@@ -190,10 +201,10 @@ class Standby:
             self._waiting = None if any(now.get(each, 0) < mark for each, mark in marks.items()) else waiting
             return
         self._waiting = None
-        if (waiting.unread_topics.keys() & self.plan.admitted) or (
-            waiting.topics.keys() - self.plan.wanted.topics.keys() - self.plan.refused.keys()
-        ):
-            return  # where a topic's results end is unknown, or it has no copy yet
+        plan, is_copied_afresh = self.plan, bool(migration.transfer.recreated)
+        is_planned = waiting.topics.keys() <= {*plan.standings, *plan.refused}
+        if is_copied_afresh or not is_planned or plan.admitted & waiting.unread_topics.keys():
+            return  # the copy of some topic may lack results
         if refusals := migration.bring_positions(migration.compare_positions(self.plan, waiting, self._copied.ends)):
             raise CommandError("; ".join(refusals))
         self._complete_ms[POSITIONS] = waiting.taken_ms
@@ -209,17 +220,26 @@ class Standby:
 
     @contextmanager
     def _attempt(self, what: str) -> Iterator[None]:
-        """Turn a failure into a problem, and tell when one begins and ends."""
+        """Turn a failure into a problem, and tell when one begins, changes and ends."""
         audience = self.migration.transfer.audience
         try:
             yield
         except _OUTAGES as error:
-            if what not in self._problems:
-                audience.warn(f"the {what} are falling behind: {error}")
+            if what not in self._problems or _DIGITS.sub("", self._problems[what]) != _DIGITS.sub("", str(error)):
+                now = time_text(self.migration.source.clock.wall_ms())
+                audience.warn(f"the {what} are falling behind at {now}: {error}")
             self._problems[what] = str(error)
         else:
             if self._problems.pop(what, None) is not None:
                 audience.note(f"The {what} are being brought again.")
+
+
+def _remembered(plan: Plan) -> dict[str, object]:
+    topics = {name: plan.wanted.topics[name] for name in plan.admitted}
+    return {
+        name: (it.topic_id, it.settings.is_compacted, it.settings.in_effect.get(TOMBSTONE_MS))
+        for name, it in topics.items()
+    }
 
 
 def _shape_of(inventory: Inventory) -> object:
