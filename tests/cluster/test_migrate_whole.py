@@ -161,8 +161,11 @@ def test_a_partial_move_reserves_the_highest_schema_id(fresh, tmp_path):
         running_registry(fresh.old.bootstrap, tmp_path / "old-registry") as theirs,
         running_registry(fresh.new.bootstrap, tmp_path / "new-registry") as ours,
     ):
+        taken = ours.register("earlier-value", avro("Earlier"))
+        theirs.register("com.shop.Refund", avro("Refund"))
         schema_id = theirs.register("com.shop.Order", avro("Order"))
-        fresh.ok("--topic", topic, "--finish", "--from-registry", theirs.url, "--schema-registry", ours.url)
+        done = fresh.ok("--topic", topic, "--finish", "--from-registry", theirs.url, "--schema-registry", ours.url)
+        assert f"the ids {taken} of the source's schemas mean other schemas" in done.err
         assert ours.register("other-value", avro("Other")) > schema_id
 
 

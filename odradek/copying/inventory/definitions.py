@@ -14,8 +14,9 @@ from odradek.cluster_file.sections.quotas import QuotaEdit
 from odradek.copying.groups import UNDESCRIBED, within
 from odradek.copying.inventory.model import KAFKA4, STREAMS_GROUPS
 from odradek.copying.inventory.plan import Plan
-from odradek.copying.subjects import is_subject_of
+from odradek.copying.subjects import Subjects, is_subject_of
 from odradek.reporting.plurals import counted, first_few
+from odradek.schemas.registry.subjects import context_of
 
 V = TypeVar("V")
 
@@ -82,6 +83,9 @@ def compare_subjects(plan: Plan) -> None:
         return
     if plan.terms.is_partial:
         plan.subjects = wanted.of_topics(plan.standings)
+        if plan.admitted and (taken := _taken_ids(wanted, held)):
+            what = f"the ids {first_few(taken)} of the source's schemas mean other schemas on the target"
+            plan.notes.append(f"{what}, so a record that has one of them would be decoded wrongly there")
     elif unwanted := {each.subject for each in wanted.versions if is_subject_of(each.subject, plan.refused)}:
         rest = wanted.with_subjects({each.subject for each in wanted.versions} - unwanted)
         shared = {scope: each for scope, each in wanted.configs.items() if scope not in unwanted}
@@ -91,6 +95,19 @@ def compare_subjects(plan: Plan) -> None:
     known = {(each.subject, each.version, each.id) for each in held.versions}
     missing = (each for each in plan.subjects.versions if (each.subject, each.version, each.id) not in known)
     plan.show(Drift("subject", each.subject, f"version {each.version}", None, f"(id {each.id})") for each in missing)
+
+
+def _taken_ids(wanted: Subjects, held: Subjects) -> list[int]:
+    """Return the ids that the target has given to other subjects and schemas, before they could be reserved."""
+
+    def by_id(subjects: Subjects) -> dict[tuple[str, int], set[str]]:
+        found: dict[tuple[str, int], set[str]] = {}
+        for each in subjects.versions:
+            found.setdefault((context_of(each.subject), each.id), set()).update((each.subject, each.content["schema"]))
+        return found
+
+    theirs, ours = by_id(wanted), by_id(held)
+    return sorted(key[1] for key in theirs.keys() & ours.keys() if theirs[key].isdisjoint(ours[key]))
 
 
 def compare_abilities(plan: Plan) -> None:
