@@ -36,6 +36,7 @@ from odradek.cluster_file.edits import Drift
 from odradek.copying.backup.catalog import RunEntry
 from odradek.copying.backup.choosing import choose_run
 from odradek.copying.backup.restoring import Restorable
+from odradek.copying.backup.runs import SCHEMAS
 from odradek.copying.inventory.model import Inventory
 from odradek.copying.inventory.plan import Plan, Standing, Terms
 from odradek.copying.selection import Selection
@@ -92,7 +93,8 @@ def restore(
     with opened_place(place, store_config) as (store, transfers), cluster(bootstrap_server) as client:
         until_ms = None if until is None else timestamp_ms(until, "--until", client.clock.wall_ms())
         entry = (catalog := catalog_of(store)).entry(number)
-        entry = entry if number else choose_run(store, catalog.runs, selection, until_ms)
+        meant = replace(selection, excluded=selection.excluded | {SCHEMAS}) if no_schemas else selection
+        entry = entry if number else choose_run(store, catalog.runs, meant, until_ms)
         restorable = Restorable(store, transfers, catalog.runs, entry, selection)
         note(f"Restoring run {entry.number} of {entry.time}.")
         if until_ms is not None:

@@ -74,7 +74,7 @@ def _about_topics(
         earlier = [each for each in earlier if each.number >= before]
     has = read_run(store, chosen).topics.keys()
     runs = (
-        (entry, replace(run, topics={name: each for name, each in run.topics.items() if name in selection}))
+        (entry, replace(run, topics={name: it for name, it in run.topics.items() if name in selection}, subjects=None))
         for entry, run in readable_runs(store, [chosen, *earlier])
     )
     for entry, name, what in find_losses(runs, has):
@@ -91,9 +91,8 @@ def _about_the_cluster(
     run, complete = read_run(store, chosen), [each for each in earlier if each.only is None]
     others = [each for each in complete if each.cluster_id != chosen.cluster_id]
     if others and not (chosen.is_restored or was_restored(store, complete[::-1], chosen, run)):
-        return others[
-            0
-        ], f"run {chosen.number} is of another cluster than run {others[0].number}, and that was not restored to it"
+        lost = others[0]
+        return lost, f"run {chosen.number} is of another cluster than run {lost.number}, which was not restored to it"
     if not chosen.size and (
         full := next((each for each in earlier if each.size and chosen.selection in (each.selection, None)), None)
     ):
@@ -102,7 +101,7 @@ def _about_the_cluster(
     if chosen.selection is not None:  # the last of each other selection stands for it
         own = list({each.selection: each for each in own if each.selection != chosen.selection}.values())
     for entry, other in readable_runs(store, sorted(own, key=lambda each: -each.number)):
-        left_out = other.topics.keys() - run.topics.keys() - chosen.failures.keys()
+        left_out = other.contents - run.contents - chosen.failures.keys()
         if names := sorted(name for name in left_out if name in selection and name not in (chosen.selection or ())):
             return entry, f"run {chosen.number} lacks {first_few(names)}, which run {entry.number} has"
     return None

@@ -15,7 +15,7 @@ from odradek.cluster_file.writing import to_text
 from odradek.copying.backup.catalog import CatalogWriter, RunEntry, readable_runs
 from odradek.copying.backup.choosing import was_restored
 from odradek.copying.backup.files_target import FilesTarget
-from odradek.copying.backup.runs import RECORDS, SavedRun, SavedTopic
+from odradek.copying.backup.runs import RECORDS, SCHEMAS, SavedRun, SavedTopic
 from odradek.copying.copier.cluster_source import ClusterSource
 from odradek.copying.copier.rounds import Copier, CopyProgress
 from odradek.copying.groups import UNDESCRIBED, within
@@ -94,6 +94,7 @@ class Creation:
         if failures := failures | copier.failures:
             writer.save_progress(known)
         run = self._described(found, topics)
+        unread_schemas = {SCHEMAS}.intersection(found.names if self.registry is None else ()) - failures.keys()
         entry = RunEntry(
             writer.number,
             found.taken_ms,
@@ -104,7 +105,7 @@ class Creation:
             failures=failures,
             lacks=self._lacks(found) + [f"records that its groups may have produced, since {each}" for each in held],
             selected=sorted(self.selection.named),
-            excluded=sorted(self.selection.excluded),
+            excluded=sorted(self.selection.excluded | unread_schemas),
         )
         return writer.commit(run, replace(entry, is_restored=was_restored(self.store, writer.catalog.runs, entry, run)))
 

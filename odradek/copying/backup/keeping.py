@@ -2,7 +2,8 @@
 
 | A run of this cluster, before the last whole runs of this selection | Is |
 |---|---|
-| Has another or an unrecorded selection, and an existing topic that those runs lack | Spared |
+| Has an existing topic or schemas that those runs lack, as after another selection | Spared |
+| Has schemas from before a recent loss | Spared |
 | Has a topic from before a recent loss | Cut down to such topics |
 | Any other | Deleted |
 
@@ -17,7 +18,7 @@ from dataclasses import dataclass, field, replace
 from odradek.client.times import time_text
 from odradek.copying.backup.catalog import RunEntry, readable_runs
 from odradek.copying.backup.losses import find_losses
-from odradek.copying.backup.runs import SavedRun
+from odradek.copying.backup.runs import SCHEMAS, SavedRun
 from odradek.log.remote.store.interface import Store
 from odradek.reporting.plurals import first_few
 
@@ -46,7 +47,7 @@ def decide(
 
     def described() -> Iterator[tuple[RunEntry, SavedRun]]:
         for entry, run in readable_runs(store, own):
-            sizes[entry.number] = {name: topic.size for name, topic in run.topics.items()}
+            sizes[entry.number] = dict.fromkeys(run.contents, 0) | {name: it.size for name, it in run.topics.items()}
             yield entry, run
 
     result, losses = Keeping(), {each.number: dict(each.losses) for each in own}
@@ -54,9 +55,9 @@ def decide(
         if name not in entry.losses:
             losses[entry.number][name] = now_ms
             until = f"at least until {time_text(now_ms + hold_ms)}"
-            result.notes += [f"Topic {name} {what}. Run {entry.number} keeps its earlier records {until}."] * bool(
-                hold_ms
-            )
+            if hold_ms:
+                subject = "The schema registry" if name == SCHEMAS else f"Topic {name}"
+                result.notes.append(f"{subject} {what}. Run {entry.number} keeps its earlier records {until}.")
     kept = [each.number for each in own if each.is_whole and each.selection == last.selection and each.number in sizes][
         :count
     ]
@@ -66,11 +67,12 @@ def decide(
         topics = sizes.get(entry.number, {})
         if entry.cluster_id != last.cluster_id or len(kept) < count or entry.number >= kept[-1]:
             result.runs.append(entry)
-        elif entry.selection != last.selection and (only_here := sorted((topics.keys() - covered) & {*existing})):
+        elif only_here := sorted((topics.keys() - covered) & {*existing}):
             result.runs.append(entry)
             result.notes.append(f"Run {entry.number} stays, since the kept runs lack {first_few(only_here)}.")
         elif held := sorted(name for name, at in entry.losses.items() if now_ms < at + hold_ms and name in topics):
-            result.runs.append(replace(entry, only=held, topics=len(held), size=sum(topics[name] for name in held)))
+            rest = replace(entry, only=held, topics=len(held), size=sum(topics[name] for name in held))
+            result.runs.append(entry if SCHEMAS in held else rest)
         else:
             result.deleted.append(entry.number)
     return result

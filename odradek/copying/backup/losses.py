@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
 from odradek.copying.backup.catalog import RunEntry
-from odradek.copying.backup.runs import SavedPartition, SavedRun, SavedTopic
+from odradek.copying.backup.runs import SCHEMAS, SavedPartition, SavedRun, SavedTopic
 from odradek.copying.settings import RETENTION_BYTES, RETENTION_MS, TopicSettings
 
 _OF_STREAMS = "-repartition"
@@ -27,10 +27,17 @@ class Loss(NamedTuple):
 def find_losses(runs: Iterable[tuple[RunEntry, SavedRun]], existing: Collection[str] | None = None) -> Iterator[Loss]:
     """Compare each copy of a topic with the next. The `runs` come newest first.
 
-    A topic's last copy is from before a loss if the topic is not among the `existing` ones.
+    A topic's last copy is from before a loss if the topic is not among the `existing` ones. Schemas are lost
+    if the registry's ids have gone back, or if the last run has none and their topic does not exist.
     """
+    later_id = 0 if existing is not None and SCHEMAS not in existing else None
     later: dict[str, tuple[int, SavedTopic]] = {}
-    for entry, run in runs:
+    for index, (entry, run) in enumerate(runs):
+        if run.subjects is not None:
+            highest_id = max(run.subjects.highest_ids.values(), default=0)
+            if index and later_id is not None and later_id < highest_id:
+                yield Loss(entry, SCHEMAS, "has lost schemas")
+            later_id = highest_id
         for name, topic in run.topics.items():
             if name in later:
                 # By the time of a much later run, retention would have deleted what is known to have been lost.

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from odradek.client.admin.topics import REGISTRY_TOPICS
 from odradek.cluster_file.model import Declaration
 from odradek.cluster_file.reading import parse_text
 from odradek.copying.copier.sides import BatchMark
@@ -20,6 +21,8 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.origin_tags import ORIGINAL, Ancestor
 
 RECORDS = "records/"
+SCHEMAS = REGISTRY_TOPICS[0]
+"""Stands for the schemas among the topics of a run, although it has them as subjects."""
 
 
 class RecordFile(NamedTuple):
@@ -112,6 +115,11 @@ class SavedRun:
     """See `Inventory.unread_sections`."""
     ended_ms: int = 0
     """When the last log start was read."""
+
+    @property
+    def contents(self) -> set[str]:
+        """The names of its topics, and `SCHEMAS` if it has any."""
+        return {*self.topics, *([SCHEMAS] if self.subjects and self.subjects.versions else [])}
 
     def declaration(self) -> Declaration:
         """Parse the export. Raises CommandError."""

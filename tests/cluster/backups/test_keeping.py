@@ -1,9 +1,14 @@
 """`--keep` takes no last copy by surprise, and a restore asks for the run where the last may not be meant."""
 
+import shutil
+
 import pytest
 
-from tests.support import wire
-from tests.support.backups import DAY_MS, earlier_by
+import odradek
+from odradek.schemas.registry.admin import RegistryAdmin
+from tests.support import commands, wire
+from tests.support.backups import DAY_MS, Site, backup, earlier_by
+from tests.support.polling import eventually
 
 
 def delete(site):
@@ -95,6 +100,37 @@ def test_one_selection_spares_the_only_run_of_another(site):
     assert site.runs("run") == [2, 3]
     site.create("--keep", 1)
     assert site.runs("run") == [4]
+
+
+def test_a_run_without_the_schemas_is_narrower(tmp_path):
+    with odradek.Cluster(schema_registry=True) as cluster:
+        site, registry = Site(cluster, tmp_path / "backup"), ("--schema-registry", cluster.schema_registry.url)
+        RegistryAdmin(cluster.schema_registry.url).register("orders-value", {"schema": '"string"'})
+        site.fill("orders", "a")
+        site.create(*registry)
+        assert "Run 1 stays, since the kept runs lack _schemas." in site.create("--no-schemas", "--keep", 1).err
+        cluster.reset()
+        assert "run 2 lacks _schemas, which run 1 has" in site.restore(*registry, code=1).err
+        assert site.restore("--no-schemas").err.startswith("Restoring run 2 ")
+        assert "The schema registry has lost schemas" in site.create(*registry, "--keep", 1).err
+        assert site.runs("run") == [1, 3]
+
+
+def test_the_records_of_a_partition_that_was_given_up_stay(make_cluster, other):
+    cluster = make_cluster(["odradek"])
+    (broker,), topic = cluster.brokers, cluster.create_topic("orders")
+    assert not wire.produce(broker, topic, wire.batch([b"a", b"b"])).error_code
+    backup(cluster.bootstrap, "create", other.place)
+    broker.stop()
+    shutil.rmtree(broker.replica(topic, 0))
+    broker.start()
+    eventually(lambda: "Gave up" in commands.run("log", "give-up", "--missing", "-b", cluster.bootstrap).out)
+    eventually(lambda: not wire.produce(broker, topic, wire.batch([b"c", b"d", b"e"])).error_code)
+    told = backup(cluster.bootstrap, "create", other.place, "--keep", 1).err
+    assert "Topic orders has been truncated. Run 1 keeps its earlier records" in told
+    assert "choose --run 1 (" in other.restore("--topic", topic, code=1).err
+    other.restore("--topic", topic, "--run", 1)
+    assert other.values(topic) == ["a", "b"]
 
 
 def test_a_narrower_last_run_is_not_taken_for_the_cluster(site, other):

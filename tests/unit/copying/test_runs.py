@@ -13,8 +13,10 @@ from odradek.copying.backup.runs import RecordFile, SavedPartition, SavedRun, Sa
 from odradek.copying.copier.sides import BatchMark
 from odradek.copying.selection import Selection
 from odradek.copying.settings import TopicSettings
+from odradek.copying.subjects import Subjects
 from odradek.log.records.checksum import crc32c
 from odradek.network.protocol.origin_tags import Ancestor
+from odradek.schemas.registry.admin import Version
 from tests.support.memory_store import MemoryStore
 
 DAY = 86_400_000
@@ -38,11 +40,13 @@ class Backup:
     def now_ms(self):
         return FIRST + (self.number - 1) * DAY
 
-    def add(self, topics, cluster="old", selected=(), **more):
-        """`topics` is a dictionary, or the letters of healthy topics."""
+    def add(self, topics, cluster="old", selected=(), schemas=None, **more):
+        """`topics` is a dictionary, or the letters of healthy topics. `schemas` is the registry's highest id."""
         topics = topics if isinstance(topics, dict) else {name: topic() for name in topics}
         self.number += 1
-        self.store.put(f"runs/{self.number:06d}.json", data := SavedRun(topics).to_bytes())
+        versions = [Version(f"s{at}", 1, at, {}) for at in range(1, (schemas or 0) + 1)]
+        run = SavedRun(topics, subjects=None if schemas is None else Subjects(versions, highest_ids={"": schemas}))
+        self.store.put(f"runs/{self.number:06d}.json", data := run.to_bytes())
         size, selected = sum(each.size for each in topics.values()), None if selected is None else list(selected)
         entry = RunEntry(self.number, self.now_ms, cluster, len(topics), size, 0, crc32c(data), selected=selected)
         self.runs.append(replace(entry, **more))
@@ -121,6 +125,23 @@ def test_keep_spares_another_selection_only_for_topics_that_exist(selected):
     assert backup.keep(1, "ab") == {1: "ab", 2: "a"}
     assert backup.keep(1, "a") == {1: "b", 2: "a"}
     assert Backup().add("ab", selected=selected).add("abc").keep(1, "abc") == {2: "abc"}
+
+
+@pytest.mark.parametrize(
+    ("schemas", "existing", "days_kept"),
+    [
+        (5, ["a", "_schemas"], 0),
+        (5, ["a"], 0),
+        (1, ["a", "_schemas"], 3),
+        (None, ["a"], 3),
+        (None, ["a", "_schemas"], 5),
+    ],
+    ids=["healthy", "elsewhere", "begun again", "deleted", "left out"],
+)
+def test_keep_takes_no_last_copy_of_the_schemas_by_surprise(schemas, existing, days_kept):
+    backup = Backup().add("a", schemas=5)
+    kept = [backup.add("a", schemas=schemas).keep(1, ["a", *existing]).get(1) for _ in range(5)]
+    assert kept == ["a"] * days_kept + [None] * (5 - days_kept)
 
 
 def test_keep_does_not_count_a_run_whose_description_is_lost():
