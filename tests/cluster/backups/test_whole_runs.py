@@ -103,13 +103,16 @@ def test_a_missing_file_is_copied_again(site, other):
     assert other.values("orders") == ["a", "b"]
 
 
-def test_a_user_whose_name_looks_like_a_principal_is_restored(site, other):
+def test_a_user_whose_name_looks_like_a_principal_is_restored(site, other, tmp_path):
+    (password := tmp_path / "password").write_text("secret")
     site.fill("orders", "a")
     site.run("configs", "set", "--user", "User:alice", "producer_byte_rate=1000")
     site.run("configs", "set", "--user", "alice", "producer_byte_rate=2000")
     site.acl("add --principal User:User:alice --operation read --topic unused")
+    site.run("users", "set", "User:alice", "--password-file", password)
     site.create()
-    other.restore()
+    site.run("users", "delete", "User:alice")
+    assert "the SCRAM passwords of User:alice" in other.restore().err
     assert other.acls() == site.acls()
     for user, rate in (("User:alice", "1000"), ("alice", "2000")):
         assert rate in other.run("configs", "describe", "--user", user).out

@@ -40,6 +40,6 @@ def test_redpandas_spelling_of_tombstones_that_stay(source, target, tmp_path, po
             patch.setattr(ClusterClient, method, as_redpanda(getattr(ClusterClient, method)))
         for _ in range(2):
             write(source, topic, 3)
-            assert ok(source, "backup", "create", tmp_path / "backup", "--topic", topic).err == ""
+            assert "afresh" not in ok(source, "backup", "create", tmp_path / "backup", "--topic", topic).err
     assert int(restored_settings(target, tmp_path / "backup", topic)["delete.retention.ms"]) > 50 * 365 * 86_400_000
     assert seen(target, topic) == seen(source, topic)
