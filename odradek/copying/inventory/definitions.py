@@ -116,10 +116,13 @@ def compare_abilities(plan: Plan) -> None:
     users = sorted(wanted.declared.users.keys() - present.declared.users.keys())
     if users and (plan.terms.is_move or not plan.terms.is_partial):
         plan.lacks["users"] = f"the SCRAM passwords of {first_few(users, 100)}; set them with `odradek users set`"
-    has_groups = not plan.terms.is_partial or within(wanted.groups, plan.admitted - plan.terms.names.keys())
-    for feature in sorted(set(wanted.features).difference(present.features)) if has_groups else ():
+    groups = within(wanted.groups, plan.admitted - plan.terms.names.keys())
+    needed = set(wanted.features if groups or not plan.terms.is_partial else ())
+    for feature in sorted(needed.difference(present.features)):
         plan.lacks[feature] = _FEATURES[feature]
-        plan.accept("feature", feature, "missing", f"applications fail without {_FEATURES[feature]}")
+        # After a restore it can still be enabled. Only the positions of share groups cannot come later.
+        if plan.terms.is_move or (feature == KAFKA4 and any(each.is_share for each in groups)):
+            plan.accept("feature", feature, "missing", f"applications fail without {_FEATURES[feature]}")
     if plan.terms.is_move and wanted.unread_groups:
         plan.lacks["positions"] = first_few(wanted.unread_groups, separator="; ")
         what = "those that the login may not describe are unknown"

@@ -155,8 +155,9 @@ def test_a_retention_grows_by_the_age_of_the_run_only_if_it_would_delete_records
     assert [f"retention.ms={7 * DAY}`" in each for each in plan.notes] == [True] * (days != 7)
 
 
-def test_a_missing_feature_is_named_and_risky_only_if_the_target_lacks_it():
-    wanted = inventory({"t": SAVED}, features=[KAFKA4])
-    for features in ([], [KAFKA4]):
-        plan = compare(wanted, inventory({}, features=features), Terms())
-        assert (KAFKA4 in plan.lacks, any(each.risk for each in plan.drifts)) == (not features, not features)
+@pytest.mark.parametrize("is_share", [False, True])
+def test_a_missing_feature_is_named_and_risky_only_if_positions_would_be_lost(is_share):
+    wanted = inventory({"t": SAVED}, features=[KAFKA4], groups={Group("g", is_share): {("t", 0): (5, "")}})
+    lacking, able = (compare(wanted, inventory({}, features=each), Terms()) for each in ([], [KAFKA4]))
+    assert (KAFKA4 in lacking.lacks, any(each.risk for each in lacking.drifts)) == (True, is_share)
+    assert (able.lacks, any(each.risk for each in able.drifts)) == ({}, False)
