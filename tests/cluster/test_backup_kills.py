@@ -7,7 +7,6 @@ import threading
 
 import pytest
 
-from odradek.copying.backup import catalog, files_target
 from odradek.copying.copier import cluster_source
 from odradek.copying.copier.rounds import Copier
 from odradek.copying.groups import Group, read_groups, set_positions
@@ -15,7 +14,7 @@ from odradek.log.remote.store.folder import FolderStore
 from odradek.network.client.connection import Connection
 from tests import sized
 from tests.support import commands, wire
-from tests.support.backups import backup, content, transact
+from tests.support.backups import backup, content, take_small_steps, transact
 from tests.support.copy_models import Killed, ModelTarget
 from tests.support.polling import eventually
 
@@ -29,10 +28,7 @@ pytestmark = [
 
 @pytest.fixture(autouse=True)
 def small_steps(monkeypatch):
-    monkeypatch.setattr(catalog, "_SILENCE_MS", 0)
-    monkeypatch.setattr(files_target, "_FILE_BYTES", 1)
-    monkeypatch.setattr(files_target, "_PROGRESS_MS", 0)
-    monkeypatch.setattr(cluster_source, "_MOST_RESPONSE_BYTES", 500)
+    take_small_steps(monkeypatch)
 
 
 @contextlib.contextmanager

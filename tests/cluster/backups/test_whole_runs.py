@@ -111,6 +111,8 @@ def test_a_user_whose_name_looks_like_a_principal_is_restored(site, other, tmp_p
     site.acl("add --principal User:User:alice --operation read --topic unused")
     site.run("users", "set", "User:alice", "--password-file", password)
     site.create()
+    site.cluster.delete_topic("orders")
+    assert "passwords" not in site.restore().err
     site.run("users", "delete", "User:alice")
     assert "the SCRAM passwords of User:alice" in other.restore().err
     assert other.acls() == site.acls()
