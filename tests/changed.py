@@ -1,8 +1,10 @@
-"""Run PYTEST on the tests that cover the files changed since the commit SINCE, committed or not.
+"""Run PYTEST on the tests that cover or import the files changed since the commit SINCE, committed or not.
 
 The long suites that cover those files are named, but not run.
 """
 
+import ast
+import functools
 import subprocess
 import sys
 
@@ -10,6 +12,7 @@ import click
 import pytest
 
 from tests import long, tiers
+from tests.support.house import PACKAGES
 from tests.support.paths import ROOT
 
 _HOUSE = "unit/test_house.py"
@@ -43,8 +46,6 @@ COVERED_BY = {
     "odradek/registry/": f"{_HOUSE} registry",
     "odradek/cli/": f"{_HOUSE} {_NAMES} unit/cli contract/test_*command*.py",
     "odradek/client/": f"{_HOUSE} unit/client own_client",
-    "odradek/cluster_file/": f"{_HOUSE} unit/cluster_file unit/copying cluster/test_apply*.py",
-    "odradek/copying/": f"{_HOUSE} unit/copying unit/spark_jobs own_client cluster registry",
     "odradek/container/": f"{_HOUSE} unit/container",
     "odradek/dev/faults/": f"{_CHAOS} cluster/test_injected_faults.py",
     "odradek/pytest_plugin/": _CHAOS,
@@ -114,20 +115,46 @@ def covering(name):
     return {found for pattern in COVERED_BY[start].split() for found in ROOT.glob(f"tests/{pattern}")}
 
 
-def runs(names):
-    """The covering paths by the tiers that they run.
+def importing(names):
+    """The test files that import one of these files of the product."""
+    modules = {_module_of(name) for name in names if name.endswith(".py") and name.partition("/")[0] in PACKAGES}
+    return {path for path, imported in _imports().items() if imported & modules} if modules else set()
 
-    Each runs its quickest tier. Unit tests and changed test files also run those of their tests that are left to CI.
-    """
+
+def _module_of(name):
+    module = name.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
+    return module if module.partition(".")[0] == "odradek" else f"odradek.{module}"
+
+
+@functools.cache
+def _imports():
+    """For each test file, all that may be a module among the names that it imports."""
     found = {}
-    for path in sorted({path for name in names for path in covering(name)}):
+    for path in (ROOT / "tests").rglob("test_*.py"):
+        found[path] = names = set()
+        for node in ast.walk(ast.parse(path.read_bytes())):
+            if isinstance(node, ast.Import):
+                names.update(each.name for each in node.names)
+            elif isinstance(node, ast.ImportFrom):
+                names.update({node.module}, (f"{node.module}.{each.name}" for each in node.names))
+    return found
+
+
+def runs(names):
+    """The covering and the importing paths by the tiers that they run.
+
+    Each runs its quickest tier. Unit tests, and changed or importing files, also run their tests that are left to CI.
+    """
+    found, importers = {}, importing(names)
+    for path in sorted({path for name in names for path in covering(name)} | importers):
         shown = path.relative_to(ROOT).as_posix()
         below = (shown + "/" * path.is_dir()).removeprefix("tests/")
         chosen = {tiers.lowest_tier(below)}
-        if below.startswith("unit/") or shown in names:
+        if below.startswith("unit/") or shown in names or path in importers:
             chosen |= tiers.listed_for(below) - {tiers.LONG}
         for tier in chosen:
-            found.setdefault(tier, []).append(shown)
+            if not any(shown.startswith(f"{folder}/") for folder in found.get(tier, ())):
+                found.setdefault(tier, []).append(shown)
     return {tier: found[tier] for tier in tiers.TIERS if tier in found}
 
 

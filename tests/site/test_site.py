@@ -17,7 +17,7 @@ import pytest
 from odradek.cli.main import odradek
 from tests.site.generated import WRITTEN
 from tests.support.house import PACKAGES
-from tests.support.paths import ROOT
+from tests.support.paths import ROOT, makefile_text
 
 DOCS = ROOT / "docs"
 PAGES = sorted([*DOCS.rglob("*.md"), *ROOT.glob("*.md")])
@@ -121,7 +121,7 @@ def test_commands_parse(page: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_targets_of_make_exist(page: Path) -> None:
-    makefile = (ROOT / "Makefile").read_text(encoding="utf-8")
+    makefile = makefile_text()
     suites = re.search(r"^SUITES := (.*)$", makefile, re.MULTILINE)
     assert suites is not None
     targets = {*re.findall(r"^([a-z-]+):", makefile, re.MULTILINE), *suites[1].split()}

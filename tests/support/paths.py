@@ -12,3 +12,8 @@ GOLDEN = ROOT / "tests" / "golden"
 
 LOCK = ROOT / "tests" / "constraints.txt"
 """The locked versions of the test environment."""
+
+
+def makefile_text() -> str:
+    """The Makefile, with the file that it includes."""
+    return "".join((ROOT / each).read_text(encoding="utf-8") for each in ("Makefile", "docker/compose.mk"))

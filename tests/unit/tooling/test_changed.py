@@ -21,7 +21,7 @@ def test_the_table_names_folders_and_tests_that_exist():
     ("name", "expected"),
     [
         ("timer/gone.py", {"default": ["tests/simulation", "tests/unit/test_house.py", "tests/unit/timer"]}),
-        ("odradek/registry/topic.py", {"default": ["tests/unit/test_house.py"], "system": ["tests/registry"]}),
+        ("odradek/registry/gone.py", {"default": ["tests/unit/test_house.py"], "system": ["tests/registry"]}),
         ("pyproject.toml", {"default": ["tests"]}),
         ("tests/support/wire.py", {"default": ["tests"]}),
         ("tests/unit/log/harness.py", {"default": ["tests/unit/log"], "system": ["tests/unit/log"]}),
@@ -48,10 +48,26 @@ def test_a_file_selects_its_tests(name, expected):
         ("odradek/cli/main.py", "tests/installation/test_interface.py"),
         ("broker/config/keys/topic.py", "tests/installation/test_interface.py"),
         ("network/protocol/api.py", "tests/unit/broker"),
+        ("odradek/copying/copier/cluster_target.py", "tests/own_client/test_cluster_target.py"),
+        ("odradek/cluster_file/export.py", "tests/cluster/test_migrate.py"),
     ],
 )
 def test_a_file_selects_its_own_tests_of_ci(name, expected):
     assert expected in changed.runs([name])["system"]
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("odradek/copying/copier/rounds.py", "tests/unit/copying/test_copier.py"),
+        ("odradek/copying/backup/files_target.py", "tests/unit/copying/test_backup_files.py"),
+        ("odradek/cluster_file/reading.py", "tests/unit/cluster_file/test_files.py"),
+        ("log/records/batch.py", "tests/unit/log"),
+    ],
+)
+def test_a_module_selects_the_tests_that_import_it_once(name, expected):
+    paths = changed.runs([name])["default"]
+    assert [each for each in paths if each.startswith(expected)] == [expected]
 
 
 def test_a_change_of_the_log_selects_the_contract_tests():

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.paths import ROOT
+from tests.support.paths import ROOT, makefile_text
 
-MAKEFILE = (ROOT / "Makefile").read_text()
+MAKEFILE = makefile_text()
 TARGETS = re.findall(r"^# +make ([a-z-]+)", MAKEFILE, re.MULTILINE)
 UNLISTED = ["cluster-test", *re.search(r"^SUITES := (.*)", MAKEFILE, re.MULTILINE)[1].split()]
 
