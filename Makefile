@@ -8,6 +8,7 @@
 # make test WITH=system     both in one run, as in CI
 # make test-fallback the unit tests of records and appends with the loops uncompiled
 # make test-long     all other tests, suite by suite; SUITE='mixed spark' selects some
+# make test-release  a sample of the long suites on new seeds, which judges a commit after .ci/run; SEED and STEP repeat a part
 # make contract      the tests that run on both Odradek and Apache Kafka, with Kafka's half and bulk volumes
 # make check         lint, types and the unit tests of `make test`
 # make spark-versions   the Spark source and sink on PySpark 4.0 to 4.3, and the error on 3.5; downloads 2 GB
@@ -45,7 +46,7 @@ FALLBACK_TESTS := tests/unit/log/records $(wildcard tests/unit/log/partition/tes
 # Each of these targets runs one folder of tests, whatever their tiers. The help offers `make test-long` instead.
 SUITES := applications installation clients cluster console faults fuzz campaign soak operations simulation spark tiering docker reference zookeeper site
 
-.PHONY: help run example up bench test test-changed test-system test-fallback test-long contract lock loops check lint types unit dependencies spark-versions generate docs $(SUITES) clean
+.PHONY: help run example up bench test test-changed test-system test-fallback test-long test-release contract lock loops check lint types unit dependencies spark-versions generate docs $(SUITES) clean
 
 help:
 	@for file in $(MAKEFILE_LIST); do sed -n '/^#/!q; s/^# //p' $$file; done
@@ -182,6 +183,9 @@ test-fallback: $(VENV)/.compiled
 
 test-long: loops
 	$(BIN)/python -m tests.long --workers $(WORKERS) $(SUITE)
+
+test-release: loops
+	$(BIN)/python -m tests.release --workers $(WORKERS) $(SEED:%=--seed %) $(STEP)
 
 include docker/compose.mk
 

@@ -48,6 +48,11 @@ def files_of(suite):
     return sorted(f"tests/{path}" for path in paths if tiers.suite_of(path) == suite)
 
 
+def pytest_command(workers):
+    spreading = "-n", str(workers), "--dist", "loadfile", "--no-loadscope-reorder"
+    return [sys.executable, "-m", "pytest", *spreading, "--durations=15"]
+
+
 def passes(suite, workers):
     """Run one suite. One without tests fails."""
     if suite == "dependencies":
@@ -59,8 +64,7 @@ def passes(suite, workers):
     else:
         click.echo(f"the suite {suite} has no test files", err=True)
         return False
-    command = [sys.executable, "-m", "pytest", "-n", str(workers), "--dist", "loadfile", "--no-loadscope-reorder"]
-    return subprocess.call([*command, "--durations=15", *arguments], cwd=ROOT, env={**os.environ, **variables}) == 0
+    return subprocess.call([*pytest_command(workers), *arguments], cwd=ROOT, env={**os.environ, **variables}) == 0
 
 
 @click.command(help=__doc__)

@@ -7,6 +7,8 @@ import math
 import os
 
 VARIABLE = "ODRADEK_TEST_SIZE"
+FIRST_SEED = "ODRADEK_TEST_FIRST_SEED"
+"""`make test-release` sets it, to draw seeds that no run has had."""
 DIVISORS = {"small": 10, "medium": 3, "full": 1}
 
 
@@ -28,8 +30,9 @@ def examples(full):
 
 
 def seeds(full, always=()):
-    """The first seeds of `range(full)`. A seed that has ever failed belongs in `always`, and runs at every size."""
-    return sorted({*range(count(full)), *always})
+    """The first of `full` seeds. A seed that has ever failed belongs in `always`, and runs at every size."""
+    first = int(os.environ.get(FIRST_SEED) or 0)
+    return sorted({*range(first, first + count(full)), *always})
 
 
 def points(full):
