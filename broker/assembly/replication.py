@@ -162,12 +162,9 @@ def _connect_controller(manager: ReplicaManager, reporter: Reporter, scheduler: 
         reporter,
         scheduler,
         manager.clock,
-        lambda: manager.controller_epoch,
         is_essential,
     )
-    manager.slow_disks = SlowDisks(
-        manager.partitions, reporter, scheduler, manager.clock, lambda: manager.controller_epoch
-    )
+    manager.slow_disks = SlowDisks(manager.partitions, reporter, scheduler, manager.clock)
     for path in manager.log_manager.log_dirs:
         manager.log_manager.env.disks[path].sync_history.on_slow = manager.slow_disks.engage
 

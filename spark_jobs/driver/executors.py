@@ -142,8 +142,7 @@ def _inspector(modules: Sequence[str], libraries: Sequence[str]) -> Callable[[in
                 report["version"] = importlib.import_module("odradek.network.version").VERSION
                 for module in modules:
                     importlib.import_module(module)
-                if is_there("odradek.platform.compiled"):  # an installed Odradek may be of an earlier release
-                    report["slower"] = importlib.import_module("odradek.platform.compiled").slower_notice()
+                report["slower"] = importlib.import_module("odradek.platform.compiled").slower_notice()
             except ModuleNotFoundError as error:
                 report["missing"] = [each for each in libraries if not is_there(each)] or [error.name]
         return report

@@ -19,7 +19,7 @@ from tests.support.cluster import CLOCK
 from tests.support.commands import run
 from tests.support.machines import Machine
 from tests.support.polling import eventually
-from tests.support.releases import MACHINES_RELEASE, since, source_of
+from tests.support.releases import ROLLING_RELEASES, source_of
 
 SIBLING = 1001
 
@@ -114,7 +114,7 @@ def test_a_power_failure_during_a_move_between_siblings_loses_nothing(machines, 
     eventually(lambda: orders.read() == orders.acknowledged)
 
 
-@pytest.mark.parametrize("release", since(MACHINES_RELEASE))
+@pytest.mark.parametrize("release", ROLLING_RELEASES)
 def test_an_assignment_with_siblings_keeps_its_writes_through_the_upgrade(machines, tmp_path, monkeypatch, release):
     first, second, _ = machines
     command = sys.executable, "-P", str(source_of(release, tmp_path / "release") / "odradek" / "__main__.py")

@@ -44,6 +44,7 @@ from tests.support.releases import (
     JAVA_RELEASE,
     KAFKA4_RELEASE,
     RELEASES,
+    ROLLING_RELEASES,
     SEALED_RELEASE,
     STOPS_RELEASE,
     TIERED_RELEASE,
@@ -278,7 +279,33 @@ def test_the_log_directory_of_a_volume(tmp_path):
         container_log_dirs(volume)
 
 
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize("release", [each for each in RELEASES if each not in ROLLING_RELEASES])
+def test_an_upgrade_of_a_stopped_cluster_loses_no_acknowledged_record(tmp_path, release):
+    old = source_of(release, tmp_path / "source")
+    arguments = ["zookeeper", f"--port={free_ports(1)[0]}", f"--data-dir={tmp_path / 'zookeeper'}"]
+    written = {}
+    with contextlib.ExitStack() as cleanup:
+        for source, topic in [(old, "before"), (ROOT, "after")]:
+            with serving(source, tmp_path / f"{topic}.log", *arguments) as address:
+                cluster = Cluster(["odradek"] * 3, tmp_path, address, {"offsets.topic.num.partitions": "3"})
+                cleanup.callback(cluster.kill)
+                for broker in cluster.brokers:
+                    run_from(broker, source)
+                cluster.start()
+                cluster.create_topic(topic, [[0, 1, 2], [1, 2, 0], [2, 0, 1]], min_isr=2)
+                written[topic] = load = IdempotentLoad(cluster.bootstrap, topic, 3)
+                load.wait_progress()
+                load.finish()
+                ends = {}
+                for name, each in written.items():
+                    wait_in_sync(cluster, name, 120_000)
+                    each.check(records := read_back(cluster, name, 3))
+                    ends[name] = [len(values) for values in records.values()]
+                cluster.stop()
+    check_replicas(cluster, ends)
+
+
+@pytest.mark.parametrize("release", ROLLING_RELEASES)
 def test_a_rolling_upgrade_loses_no_acknowledged_record(tmp_path, release):
     """ZooKeeper first, then the brokers, then one of them back: each release runs under the other's controller."""
     old = source_of(release, tmp_path / "source")

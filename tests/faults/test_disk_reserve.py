@@ -20,7 +20,6 @@ from tests.support.disks import fill, small_file_system
 from tests.support.machines import Machine
 from tests.support.paths import ROOT
 from tests.support.polling import TIMEOUT_S, eventually
-from tests.support.releases import SESSIONS_RELEASE, run_from, source_of
 
 MB = 1 << 20
 RESERVE = 64 * MB // 10
@@ -261,15 +260,12 @@ def test_compaction_borrows_half_of_the_reserve_and_no_more(start, tmp_path):
     assert_unharmed(machines)
 
 
-@pytest.mark.parametrize("other", ["kafka", SESSIONS_RELEASE])
-def test_beside_another_release_the_others_take_over_when_the_disk_fails(chroot, tmp_path, stack, other):
+def test_beside_apache_kafka_the_others_take_over_when_the_disk_fails(chroot, tmp_path, stack):
     disk = stack.enter_context(small_file_system(tmp_path / "a", "64m"))
-    kinds = ["kafka" if other == "kafka" else "odradek", "odradek"]
+    kinds = ["kafka", "odradek"]
     cluster = Cluster(kinds, tmp_path, chroot, {"zookeeper.session.timeout.ms": "6000", "min.insync.replicas": "1"})
-    controller, small = cluster.brokers
+    small = cluster.brokers[1]
     small.settings["log.dirs"] = str(disk / "logs")
-    if other != "kafka":
-        run_from(controller, source_of(other, tmp_path / "old"))
     stack.callback(cluster.kill)
     for broker in cluster.brokers:
         broker.start()

@@ -1,4 +1,4 @@
-"""A cluster that the previous release's own page has installed is upgraded, and keeps its settings, paths and ids."""
+"""A cluster that an earlier release's own page has installed is upgraded, and keeps its settings, paths and ids."""
 
 import re
 
@@ -8,7 +8,7 @@ from tests.operations.hosts import CLONE, running_site
 from tests.operations.installed_cluster import InstalledCluster
 from tests.operations.pages import page_text
 from tests.support.platforms import linux_only
-from tests.support.releases import SESSIONS_RELEASE, source_of
+from tests.support.releases import RELEASES, ROLLING_RELEASES, SESSIONS_RELEASE, source_of
 
 KEPT = "sha256sum /etc/odradek/*.{properties,pem} /etc/zookeeper/*.{cfg,pem} /var/lib/zookeeper/myid"
 
@@ -19,8 +19,9 @@ def last_values(host, file):
 
 @linux_only("namespaces")
 @pytest.mark.timeout(2400)
-def test_upgrading(tmp_path):
-    release = source_of(SESSIONS_RELEASE, tmp_path / "release")
+@pytest.mark.parametrize("commit", [SESSIONS_RELEASE, RELEASES[-1]])
+def test_upgrading(tmp_path, commit):
+    release = source_of(commit, tmp_path / "release")
     with running_site(tmp_path) as site:
         cluster = InstalledCluster(site, {}, release)
         software = page_text("installation.md", r"2\.", source=release)
@@ -37,8 +38,13 @@ def test_upgrading(tmp_path):
             for host in hosts:
                 host.shell(f"mount --bind /srv/current {CLONE}")
 
+        if commit not in ROLLING_RELEASES:
+            cluster.application("start")
+            cluster.application("verify")
+            cluster.follow(page_text("upgrading.md", "Stopping"), {"Check it out": check_out})
         with cluster.in_use():
-            cluster.follow(page_text("upgrading.md", "Upgrading"), {"Check it out": check_out})
+            if commit in ROLLING_RELEASES:
+                cluster.follow(page_text("upgrading.md", "Upgrading"), {"Check it out": check_out})
             assert [host.shell(KEPT) for host in hosts] == before
             for host in hosts:
                 assert host.shell("odradek --version") != version

@@ -61,6 +61,8 @@ RELEASES = [
     CATALOGS_RELEASE,
     JOURNAL_RELEASE,
 ]
+ROLLING_RELEASES = RELEASES[-2:]
+"""Those whose brokers may run beside today's."""
 FIXTURES = GOLDEN / "releases"
 
 

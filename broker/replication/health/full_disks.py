@@ -174,7 +174,6 @@ class FullDisks:
         reporter: Reporter,
         scheduler: Scheduler,
         clock: Clock,
-        controller_epoch: Callable[[], int],
         is_essential: Callable[[str, RecordBatch], bool],
     ) -> None:
         """`is_essential` tells which batches of a coordinator's topic are never refused."""
@@ -188,7 +187,6 @@ class FullDisks:
         self._reporter = reporter
         self._scheduler = scheduler
         self._clock = clock
-        self._controller_epoch = controller_epoch
         self._refusals = News(clock)
         self._lock = threading.Lock()
         self._with_notices: dict[Partition, None] = {}
@@ -236,9 +234,9 @@ class FullDisks:
     def _must_write_on(self, partition: Partition, log: PartitionLog) -> bool:
         """Whether a full leader has to write on, since the others would suffice but it cannot hand over.
 
-        Beside another release, only the disk's failure lets the others lead.
+        Beside Apache Kafka, only the disk's failure lets the others lead.
         """
-        can_hand_over = self._reporter.gets_handovers(self._controller_epoch()) and not self._is_mixed(partition)
+        can_hand_over = self._reporter.is_heard and not self._is_mixed(partition)
         others = _others(partition, log) - {partition.environment.broker_id}
         return not can_hand_over and _suffice(partition, log, others)
 
@@ -351,7 +349,7 @@ class FullDisks:
         self._full_since_ms = {each: self._full_since_ms.get(each, now_ms) for each in full}
         if settled := {each for each, since_ms in self._full_since_ms.items() if now_ms - since_ms >= _SETTLE_MS}:
             handovers = (_handover(settled, each) for each in self._partitions.leaders() if not self._is_mixed(each))
-            self._reporter.hand_over(list(filter(None, handovers)), self._controller_epoch())
+            self._reporter.hand_over(list(filter(None, handovers)))
 
     def _is_mixed(self, partition: Partition) -> bool:
         """Whether a member of the ISR runs a release without reserves.

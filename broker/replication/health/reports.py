@@ -37,7 +37,6 @@ from odradek.network.protocol.replica_tags import (
     Reports,
     StalledReplica,
     TopicMinIsr,
-    is_tagged,
     tags_of,
 )
 from odradek.timer.scheduler import Scheduler
@@ -139,17 +138,9 @@ class Reporter:
         self._stalled: list[TopicPartition] = []
         self._drained: list[Drained] = []
         self._in_flight = self._will_repeat = False
-        self._is_handing_over = False  # lock-free: one request at a time sets this and the next
-        self._ignoring_epoch: int | None = None
+        self._is_handing_over = False  # lock-free: one request at a time sets it
 
-    def gets_handovers(self, controller_epoch: int) -> bool:
-        """Whether the controller acts on handovers.
-
-        False under a controller of Apache Kafka, and once that of an earlier release has ignored `hand_over`.
-        """
-        return self.is_heard and controller_epoch != self._ignoring_epoch
-
-    def hand_over(self, handovers: list[Handover], controller_epoch: int) -> None:
+    def hand_over(self, handovers: list[Handover]) -> None:
         """Ask the controller to move these leaderships, without blocking.
 
         Its callers repeat it, so it does nothing while a request is under way.
@@ -158,9 +149,7 @@ class Reporter:
         def request(_: int) -> AlterPartitionRequest:
             return self._carrying(Reports(broker_epoch=self._broker_epoch(), handovers=handovers))
 
-        def on_response(response: AlterPartitionResponse) -> None:
-            if not response.error_code:
-                self._ignoring_epoch = None if is_tagged(response) else controller_epoch
+        def on_response(_: AlterPartitionResponse) -> None:
             self._is_handing_over = False
 
         if handovers and self.is_heard and not self._is_handing_over:

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from typing import Final
 
 from odradek.broker.replication.availability import is_free
@@ -55,13 +55,11 @@ class SlowDisks:
         reporter: Reporter,
         scheduler: Scheduler,
         clock: Clock,
-        controller_epoch: Callable[[], int],
     ) -> None:
         self._partitions = partitions
         self._reporter = reporter
         self._scheduler = scheduler
         self._clock = clock
-        self._controller_epoch = controller_epoch
         self._news = News(clock)
         self._notices: dict[int, tuple[SyncSpeed, int]] = {}
         """Each follower's last notice, and its time. Lock-free: it gets single operations."""
@@ -111,7 +109,7 @@ class SlowDisks:
         try:
             earlier, self._ends = self._ends, {}
             found = (self._review_one(each, earlier.get(each)) for each in self._partitions.leaders())
-            self._reporter.hand_over(list(filter(None, found)), self._controller_epoch())
+            self._reporter.hand_over(list(filter(None, found)))
         finally:
             with self._lock:
                 is_needed = self._is_reviewing = self._is_any_slow()

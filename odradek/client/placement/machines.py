@@ -98,8 +98,7 @@ def machine_of(client: ClusterClient, broker: int) -> Machine:
         with suppress(ConnectionFailed, UnsupportedVersion):
             response = client.call_broker(other, question, _TIMEOUT_MS)
             check_code(response.error_code, response.error_message, f"the machine of broker {broker}")
-            # Release 0.6.0 ignores the question, and describes its own machine.
-            if (machine := carried(response, Machine)) and broker in machine.brokers:
+            if machine := carried(response, Machine):
                 return machine
     raise CommandError(f"no running broker knows the machine of broker {broker}; name its brokers without --machine")
 

@@ -1,6 +1,6 @@
 """The file in a dev cluster's directory from which other commands learn about its schema registry.
 
-It is separate from the cluster's note, because earlier releases ignore a note that has a field they do not know.
+It is separate from the cluster's note, which stays locked and unchanged while the registry's state changes.
 """
 
 from __future__ import annotations

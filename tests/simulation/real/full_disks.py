@@ -113,7 +113,7 @@ class FullDisks:
             self._history.broken(Invariant.RESERVE, f"{tp} takes a producer's records on a full disk")
         return moved
 
-    def _on_handovers(self, _, handovers, __):
+    def _on_handovers(self, _, handovers):
         for each in handovers:
             self._count("handovers", each.topic, each.partition, each.leader_epoch)
 
