@@ -149,11 +149,15 @@ class SyncRounds:
         _call(calls)
 
     def _sync(self, log: PartitionLog, journal: Journal | None) -> None:
+        """Sync a log by itself, and time that unless it begins a term.
+
+        That takes several syncs, and after a start all logs queue up for them, on a disk as quick as any other.
+        """
         began_ns = self._env.clock.monotonic_ns()
-        if journal is not None and log.config.syncs_by_default:
-            log.join_journal(journal)
-        else:
+        if journal is None or not log.config.syncs_by_default:
             log.sync()
+        elif log.join_journal(journal):
+            return
         self._directory.note_sync(began_ns)
 
 

@@ -90,9 +90,9 @@ class LogJournaling(LogBase):
 
     # ---- the journal
 
-    def join_journal(self, journal: Journal) -> None:
-        """`sync`, and keep what is appended from now on for the journal's rounds."""
-        local = self.local
+    def join_journal(self, journal: Journal) -> bool:
+        """`sync`, and keep what is appended from now on for the journal's rounds. Returns whether a term has begun."""
+        local, has_begun = self.local, False
         with self.io(f"joining the journal with {self.topic_partition}"):
             if self.link is None:
                 self.create_link(local.synced.message_offset)
@@ -104,12 +104,14 @@ class LogJournaling(LogBase):
             link = self.link
             if link is not None and not (link.is_open and link.base_offset == segment.base_offset):
                 link = self._begin_term(journal, tail, segment)
+                has_begun = link is not None
             if link is not None and local.tail is tail and not self.has_failed:
                 size = min(tail.position, ANCHOR_BYTES)
                 with suppress(CorruptRecordError, FileNotFoundError):  # the log then goes on with its own syncs
                     file = segment.records.open()
                     before = read_at(file.fd, size, tail.position - size)
                     tail.open(pack_source(local.name, link.log_id, link.term, link.base_offset), before)
+        return has_begun
 
     def _begin_term(self, journal: Journal, tail: UnsyncedTail, segment: LogSegment) -> JournalLink | None:
         """Durably void the earlier pieces, whose records have been synced. Returns None if the `tail` is outdated."""
