@@ -145,6 +145,12 @@ class InvalidTxnStateError(LogError):
     error_name = "INVALID_TXN_STATE"
 
 
+class OutdatedVerificationError(LogError):
+    """A transactional batch was verified for a log that another has since replaced. Its producer may repeat it."""
+
+    error_name = "NOT_ENOUGH_REPLICAS"
+
+
 class TransactionCoordinatorFencedError(LogError):
     """A transaction marker of an older coordinator epoch."""
 

@@ -16,7 +16,7 @@ from itertools import chain
 from types import MappingProxyType
 from typing import Any, Final
 
-from odradek.log.errors import FillError, InvalidTxnStateError, RecordBatchTooLargeError
+from odradek.log.errors import FillError, InvalidTxnStateError, OutdatedVerificationError, RecordBatchTooLargeError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.shared_write import SharedWrite
 from odradek.log.producers.earlier_batches import recall_earlier_batches
@@ -268,6 +268,8 @@ def _check_producer(
         # A late write is rejected below, for its epoch.
         is_late = entry is not None and entry.has_ended(batch.producer_epoch)
         if batch.is_transactional and not is_late and not producers.is_verified(batch, run.guards.get(sender)):
+            if (guard := run.guards.get(sender)) is not None and guard.issuer is not producers:
+                raise OutdatedVerificationError(f"{log.topic_partition}: the log has moved during the verification")
             raise InvalidTxnStateError(
                 f"{log.topic_partition}: the transaction of producer {producer_id} with epoch "
                 f"{batch.producer_epoch} is not verified"

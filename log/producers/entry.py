@@ -242,10 +242,12 @@ class ProducerStateEntry:
         self.encode()
 
 
+@dataclass(slots=True, eq=False)
 class VerificationGuard:
     """A token for one verification of a transaction with its coordinator; compared by identity."""
 
-    __slots__ = ()
+    issuer: object
+    """The producer state that it holds for. A move between log directories replaces that."""
 
 
 @dataclass(slots=True)

@@ -319,7 +319,7 @@ class ProducerStateManager:
         if state is None:
             now = self._clock.wall_ms()
             state = self._verifications[producer_id] = VerificationState(
-                producer_id, VerificationGuard(), now, sequence, epoch
+                producer_id, VerificationGuard(self), now, sequence, epoch
             )
         else:
             state.update(sequence, epoch)

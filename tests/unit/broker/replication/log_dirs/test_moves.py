@@ -14,7 +14,7 @@ from odradek.broker.replication.partition import Partition
 from odradek.log.cleaner.threads import CleanerConfig
 from odradek.log.config import LogConfig
 from odradek.log.deletion.retention import delete_old_segments
-from odradek.log.errors import StorageError
+from odradek.log.errors import LogError, StorageError
 from odradek.log.files.damage_file import Damage
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.management.manager import LogManager
@@ -29,7 +29,7 @@ from odradek.platform.chance import SystemChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests import sized
-from tests.support.appends import append_to_partition
+from tests.support.appends import append_as_leader, append_to_partition
 from tests.unit.log.harness import SMALL, batch, contents
 from tests.unit.log.partition.test_tiered_log import TIERED, fill, in_transaction, producers, starts
 
@@ -485,3 +485,18 @@ def test_a_tiered_log_moves_with_its_start_and_its_state(
     moved = Broker(tmp_path, TIERED).log_manager.get_log(TP)
     assert moved.parent_dir == broker.y
     assert (contents(moved, 5), moved.leader_epoch_cache.entries, producers(moved), starts(moved)) == expected
+
+
+@pytest.mark.parametrize("begins", ["before the exchange", "on the replaced log"])
+def test_a_write_whose_verification_a_move_has_overtaken_may_be_repeated(broker, begins):
+    partition = broker.lead()
+    old, first = partition.log, batch(b"v", producer_id=7, producer_epoch=0, base_sequence=0, transactional=True)
+    broker.begin(partition)
+    guard = old.maybe_start_transaction_verification(7, 0, 0) if begins == "before the exchange" else None
+    assert future_log.exchange(partition, broker.log_manager, 1 << 20)
+    guard = guard or old.maybe_start_transaction_verification(7, 0, 0)
+    with pytest.raises(LogError) as refusal:
+        append_as_leader(partition.log, first, 1, verification_guard=guard)
+    assert (refusal.value.error_name, partition.log.log_end_offset) == ("NOT_ENOUGH_REPLICAS", 0)
+    guard = partition.log.maybe_start_transaction_verification(7, 0, 0)
+    assert append_as_leader(partition.log, first, 1, verification_guard=guard).first_offset == 0
