@@ -261,15 +261,19 @@ def checked_text(lines: Iterable[str]) -> bytes:
     return b"%s%08x\n" % (data, crc32c(data))
 
 
-def read_checked(path: str) -> list[str] | None:
-    """The lines that `write_checked` was given; None if the file is missing or damaged. Raises `OSError`."""
+def read_checked(path: str, *, may_be_torn: bool = False) -> list[str] | None:
+    """The lines that `write_checked` was given; None if the file is missing or damaged. Raises `OSError`.
+
+    A file that `may_be_torn` was not synced, so it is worth no warning.
+    """
     try:
         content = read_file(path) or b""
     except FileNotFoundError:
         return None
     data, checksum = content[:-9], content[-9:]
     if checksum != b"%08x\n" % crc32c(data) or not data.startswith(b"%d\n" % CHECKPOINT_VERSION):
-        logger.warning("ignoring %s, which is damaged", path)
+        if not may_be_torn:
+            logger.warning("ignoring %s, which is damaged", path)
         return None
     return data.decode().splitlines()[1:]
 

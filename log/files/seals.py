@@ -59,6 +59,12 @@ def read_seals(directory: str, names: Iterable[str]) -> dict[int, Seal]:
     return {base: seal for base in bases if (seal := read_seal(directory, base)) is not None}
 
 
+def remove_if_torn(path: str) -> None:
+    """Remove a seal whose content has not reached the disk before a crash. If it returns, it is as void as before."""
+    if read_checked(path, may_be_torn=True) is None:
+        unlink_if_exists(path)
+
+
 def lost_bases(bases: Collection[int], seals: Mapping[int, Seal], start_offset: int, *, is_tiered: bool) -> list[int]:
     """The base offsets of the segments that seals prove lost, in a log that starts at `start_offset`.
 

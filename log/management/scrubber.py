@@ -282,7 +282,7 @@ class Scrubber:
         self._pass_due_ms = self._env.clock.monotonic_ms() + delay_ms
         for path in self._live_dirs():
             with suppress(OSError):
-                if lines := read_checked(os.path.join(path, POSITION_FILE)):
+                if lines := read_checked(os.path.join(path, POSITION_FILE), may_be_torn=True):
                     completed_ms, topic, partition, base_offset = lines[:4]
                     self.completed_ms, self.has_completed = int(completed_ms), _COMPLETE in lines[4:]
                     self._position = _Place(TopicPartition(topic, int(partition)), int(base_offset))

@@ -43,7 +43,7 @@ from odradek.log.files.names import (
 )
 from odradek.log.files.partition_metadata import PartitionMetadataFile
 from odradek.log.files.read_errors import UnreadableError
-from odradek.log.files.seals import REMOVALS_FILE, is_seal, unseal
+from odradek.log.files.seals import REMOVALS_FILE, is_seal, remove_if_torn, unseal
 from odradek.log.journal.link import LINK_FILE
 from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
 from odradek.log.partition.local.local_log import LocalLog, LogEnvironment, open_segment
@@ -271,6 +271,8 @@ class _Loader:
                 discard_rebuild(self.directory, name)
             elif name == LINK_FILE:
                 self.has_link = True
+            elif is_seal(name) and not self.options.clean:
+                remove_if_torn(self._in_dir(name))
             elif is_seal(name) or name == REMOVALS_FILE:
                 continue
             elif name.endswith(DELETED_SUFFIX) and not name.endswith(".checkpoint.deleted"):

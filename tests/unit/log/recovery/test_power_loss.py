@@ -10,6 +10,9 @@ from pathlib import Path
 import pytest
 
 from odradek.log.deletion.cuts import cut_tail, start_over
+from odradek.log.files.seals import SEAL_SUFFIX, read_seal
+from odradek.log.integrity.scrubbing import scrub_segment
+from odradek.log.management.scrubber import POSITION_FILE
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT
 from odradek.log.partition.partition_log import PartitionLog
 from tests.unit.log.harness import SMALL, Harness, append, batch, contents, syncs
@@ -145,3 +148,27 @@ def test_a_recovered_segment_that_ends_at_the_recovery_point_is_synced_when_it_r
     assert FIRST_SEGMENT.isdisjoint(synced)
     log.local.roll()
     assert set(synced) >= FIRST_SEGMENT
+
+
+@pytest.mark.parametrize("left", [lambda data: b"", lambda data: bytes(len(data))], ids=["nothing", "zeros"])
+@pytest.mark.parametrize("is_clean", [False, True])
+def test_a_seal_that_has_not_reached_the_disk_is_damage_only_after_a_clean_stop(tmp_path, caplog, left, is_clean):
+    broker = Broker(tmp_path)
+    log = new(broker.start(), A0)
+    for _ in range(2):
+        append(log, b"v")
+        log.roll()
+    broker.tick(0)
+    broker.manager.maintenance.checkpoint(str(tmp_path))
+    broker.manager.shutdown() if is_clean else crash(broker.manager)
+    torn, intact = sorted(tmp_path.glob(f"*/*{SEAL_SUFFIX}"))
+    torn.write_bytes(left(torn.read_bytes()))
+    log = Broker(tmp_path).start().get_log(A0)
+    scrub_segment(log, 0)
+    assert ("damaged" in caplog.text, intact.exists(), read_seal(log.directory, 0).end_offset) == (is_clean, True, 1)
+
+
+def test_a_position_of_the_scrub_that_has_not_reached_the_disk_is_no_damage(tmp_path, caplog):
+    (tmp_path / POSITION_FILE).touch()
+    Broker(tmp_path).start().scrubber.resume()
+    assert "damaged" not in caplog.text
