@@ -2,7 +2,7 @@
 
 | Operation | An open log | A log that is being loaded |
 |---|---|---|
-| Cut the tail | `cut_tail` | `LoadingCuts.cut_tail` |
+| Cut the tail | `cut_tail` | `LoadingCuts.cut_tail`, `LoadingCuts.cut_after` |
 | Start over | `start_over` | `LoadingCuts.start_over` |
 
 Each returns the offsets that it gave up. It also syncs before it returns: old records and snapshots that came back
@@ -326,12 +326,19 @@ class LoadingCuts:
         given_up = range(start, max(start, self._readable_end(self.segments.active)))
         if intact is None:
             salvage_tail(segment.records, 0)
-            self._remove_after(segment)
+            self.cut_after(segment)
             segment.truncate_to(segment.base_offset)
         else:
-            cut_segment(segment, intact, is_in_tail=True, before_cut=self._remove_after)
+            cut_segment(segment, intact, is_in_tail=True, before_cut=self.cut_after)
         segment.flush()
         return given_up
+
+    def cut_after(self, segment: LogSegment) -> None:
+        """Remove the later segments and their producer snapshots, oldest first, and sync the directory.
+
+        What a crash leaves still has a gap after `segment`.
+        """
+        self._remove(self.segments.from_floor(segment.base_offset)[1:])
 
     def start_over(self, offset: int) -> range:
         """Drop a log that ends before its log start offset, `offset`. The loader then creates the new segment.
@@ -356,9 +363,6 @@ class LoadingCuts:
                     break
                 end = batch.last_offset + 1
         return max(end, self.recovery_point)
-
-    def _remove_after(self, damaged: LogSegment) -> None:
-        self._remove(self.segments.from_floor(damaged.base_offset)[1:])
 
     def _remove(self, doomed: Sequence[LogSegment]) -> None:
         unseal(self.directory, (segment.base_offset for segment in doomed))

@@ -119,7 +119,8 @@ class LogJournaling(LogBase):
             if (link := self.link) is None or self.local.tail is not tail or self.has_failed:
                 return None
             log_id, term = link.log_id or next(journal.log_ids), link.term + 1
-            link = JournalLink(link.synced_offset, journal.journal_id, log_id, term, segment.base_offset, True)
+            synced_offset = max(link.synced_offset, segment.base_offset)  # `_note_in_link` may have been skipped
+            link = JournalLink(synced_offset, journal.journal_id, log_id, term, segment.base_offset, True)
             self._store_link(link, sync=True)
             return link
 

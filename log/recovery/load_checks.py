@@ -73,6 +73,11 @@ class LoadChecks:
             watched(Path.touch, Path(offset_file(self._directory, base, LOG_SUFFIX)))
         return bases
 
+    def flushed_below(self) -> int:
+        """The offset up to which seals and recorded damage show that the log has once been flushed."""
+        sealed = (each.end_offset for each in self._seals.values())
+        return max([0, *sealed, *(each.last_offset + 1 for each in self._recorded)])
+
     def check_closed(self, segment: LogSegment, end_offset: int, names: Collection[str]) -> None:
         base = segment.base_offset
         seal = self._seals.get(base)

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from itertools import zip_longest
 from typing import TypeVar
 
-from odradek.log.config import LogConfig
+from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.deletion.cuts import LoadingCuts
 from odradek.log.deletion.retention import remove_below_start
 from odradek.log.errors import (
@@ -56,6 +56,7 @@ from odradek.log.partition.start.value import NEW, Stored
 from odradek.log.producers.state import ProducerStateConfig, ProducerStateManager
 from odradek.log.recovery.after_crash import batch_epochs, correct_epochs, restore_epochs, scan_segment
 from odradek.log.recovery.load_checks import LoadChecks, lacks_index
+from odradek.log.recovery.lost_ends import is_lost_end, unsynced_from
 from odradek.log.recovery.rebuild_marker import begin_rebuild, discard_rebuild, end_rebuild, is_rebuild_marker
 from odradek.log.recovery.unsynced import rewrite_unsynced
 from odradek.log.segments.collection import LogSegments
@@ -78,13 +79,14 @@ class LoadOptions:
 
     `log_start_offset` and `recovery_point` are from the log directory's checkpoints (0 if they have no entry). `clean`:
     the log directory has the clean-shutdown marker. `on_progress(segments left, bytes done)` is called as segments are
-    recovered.
+    recovered. Compaction or a known loss may explain a gap below `explained_below`.
     """
 
     log_start_offset: int = 0
     recovery_point: int = 0
     clean: bool = True
     on_progress: Callable[[int, int], None] | None = None
+    explained_below: int = 0
 
 
 def open_log(
@@ -370,11 +372,12 @@ class _Loader:
 
     def _recover(self) -> tuple[int, int]:
         """Recover what is not known to be flushed, and return the recovery point and the log end offset."""
-        if self.options.clean and len(self.segments):
+        has_crashed = not self.options.clean
+        if not has_crashed and len(self.segments):
             self._check_clean_end()
         options = self.options
         if not options.clean:
-            self._recover_unflushed()
+            self._recover_unflushed(has_crashed=has_crashed)
         end = self._log_end_unless_below_start()
         self.is_shortened |= end is None or end < options.recovery_point
         if end is None:
@@ -396,8 +399,9 @@ class _Loader:
             logger.warning("%s: the log ends at %d, but was flushed up to %d", self.tp, end, options.recovery_point)
             self.options = replace(options, clean=False)
 
-    def _recover_unflushed(self) -> None:
+    def _recover_unflushed(self, *, has_crashed: bool) -> None:
         pending = self.segments.from_floor(self.options.recovery_point)
+        unsynced = self._unsynced_from() if has_crashed and len(pending) > 1 else MAX_INT64
         done = 0
         for number, segment in enumerate(pending):
             if self.options.on_progress is not None:
@@ -414,16 +418,29 @@ class _Loader:
                 logger.warning("%s: %s", self.tp, error)
                 self.is_shortened |= self.checks.check_unreadable(segment, self.options.recovery_point)
                 continue
-            if self.gap_offset is None and number + 1 < len(pending):
-                self._look_for_gap(segment, pending[number + 1])
+            if number + 1 < len(pending):
+                gap = range(segment.read_next_offset(), pending[number + 1].base_offset)
+                if is_lost_end(gap, unsynced):
+                    logger.warning("%s: truncating to %d, where its unsynced end has a gap", self.tp, gap.start)
+                    self.cuts.cut_after(segment)
+                    break
+                self._note_gap(gap)
         if self.options.on_progress is not None:
             self.options.on_progress(0, done)
 
-    def _look_for_gap(self, segment: LogSegment, following: LogSegment) -> None:
-        end = segment.read_next_offset()
-        if max(end, self.options.recovery_point, self.options.log_start_offset) < following.base_offset:
-            self.gap_offset = end
-            logger.warning("%s: offsets %d to %d are missing", self.tp, end, following.base_offset - 1)
+    def _unsynced_from(self) -> int:
+        """The offset from which a gap can only be a loss of power's. Other settings commit what is not synced."""
+        if not self.config.syncs_by_default:
+            return MAX_INT64
+        options = self.options
+        explained = options.recovery_point, options.log_start_offset, options.explained_below, self.stored_start
+        return unsynced_from(self.directory, (*explained, self.checks.flushed_below()))
+
+    def _note_gap(self, gap: range) -> None:
+        options = self.options
+        if self.gap_offset is None and max(gap.start, options.recovery_point, options.log_start_offset) < gap.stop:
+            self.gap_offset = gap.start
+            logger.warning("%s: offsets %d to %d are missing", self.tp, gap.start, gap.stop - 1)
 
     def _recover_segment(self, segment: LogSegment) -> bool:
         """Rebuild the segment's indexes; False if it was damaged, and has been cut."""

@@ -10,14 +10,18 @@ from dataclasses import dataclass, field
 from threading import Lock
 from typing import TYPE_CHECKING, TypeVar
 
+from odradek.log.config import MAX_INT64
 from odradek.log.directory.log_dir import LogDir
 from odradek.log.errors import LogError
+from odradek.log.files.checkpoint import CLEANER_CHECKPOINT, OffsetCheckpoint
 from odradek.log.files.names import LOG_SUFFIX, DirectoryKind, parse_dir_name
 from odradek.log.journal.layout import Head
 from odradek.log.partition.damage import seal_segment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.recovery.journal_replay import replay
+from odradek.log.recovery.last_run import read_losses
 from odradek.log.recovery.loader import LoadOptions
+from odradek.log.topic_partition import TopicPartition
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock
@@ -90,6 +94,7 @@ def load_log_dir(log_dir: LogDir, threads: int, open_one: Open, progress: LoadPr
     clean = log_dir.take_clean_shutdown_marker()
     recovery_points = log_dir.stored_recovery_points.load()
     log_starts = log_dir.stored_log_starts.load()
+    explained = {} if clean else _explained_gaps(log_dir.path)
     directories = []
     for directory in log_dir.partition_directories():
         tp, kind = parse_dir_name(os.path.basename(directory))
@@ -118,6 +123,7 @@ def load_log_dir(log_dir: LogDir, threads: int, open_one: Open, progress: LoadPr
             recovery_point=recovery_points.get(tp, 0),
             clean=clean,
             on_progress=on_progress,
+            explained_below=explained.get(tp, 0),
         )
         log = open_one(directory, options)
         progress.log_done()
@@ -127,6 +133,12 @@ def load_log_dir(log_dir: LogDir, threads: int, open_one: Open, progress: LoadPr
     log_dir.loading_finished = True
     logger.info("loaded %d logs from %s", len(logs), log_dir.path)
     return logs
+
+
+def _explained_gaps(path: str) -> dict[TopicPartition, int]:
+    """For each log, the offset below which compaction or a known loss may have left gaps."""
+    cleaned = OffsetCheckpoint(os.path.join(path, CLEANER_CHECKPOINT), path).read_intact()
+    return cleaned | dict.fromkeys(read_losses(path), MAX_INT64)
 
 
 def _map(work: Callable[[T], R], items: Sequence[T], threads: int, name: str) -> list[R]:

@@ -27,17 +27,19 @@ def rewrite_unsynced(log: PartitionLog) -> None:
         return
     link = read_link(log.directory)
     synced = min(max(log.recovery_point, 0 if link is None else link.synced_offset), end)
+    if synced < end:
+        for segment in local.segments.from_floor(synced):
+            with keeping_modified_time(segment.path):
+                _rewrite(segment, synced)
+        log.sync()
+    local.synced = local.end
     if log.recovery_point < end and log.parent_dir in log.env.journals:  # the next crash may precede the next sync
-        log.link = JournalLink(synced)
-        if link is None or link.is_open or link.synced_offset != synced:
-            write_link(log.directory, log.link)
-    if synced == end:
-        local.synced = local.end
-        return
-    for segment in local.segments.from_floor(synced):
-        with keeping_modified_time(segment.path):
-            _rewrite(segment, synced)
-    log.sync()
+        log.link = JournalLink(end)
+        has_gap = log.gap_offset is not None  # it has been kept, so it must not pass for an unsynced end later
+        if link is None or link.is_open or link.synced_offset != end or has_gap:
+            write_link(log.directory, log.link, sync=has_gap)
+        if link is None:
+            local.note_new_name()
 
 
 def _rewrite(segment: LogSegment, offset: int) -> None:

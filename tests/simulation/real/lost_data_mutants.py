@@ -236,3 +236,8 @@ def a_leader_commits_without_its_disk(patch):
 @mutation(Invariant.COMPLETE_ISR, power_cuts.replicas_that_lose_power_together_keep_what_they_acknowledged)
 def a_follower_fetches_on_without_its_disk(patch):
     patch.setattr(FollowerSyncs, "sync", lambda self: [])
+
+
+@mutation(Invariant.DURABILITY, power_cuts.a_batch_that_the_leader_lost_before_its_roll_is_stored_once)
+def a_recovery_keeps_what_follows_a_lost_end(patch):
+    patch.setattr(loader, "is_lost_end", lambda gap, unsynced: False)
