@@ -119,6 +119,7 @@ nav:
       - Standbys and backups: monitoring/standby-and-backups.md
       - Client metrics: monitoring/client-telemetry.md
       - Logging: monitoring/logging.md
+      - The audit log: monitoring/audit.md
   - Security:
       - Overview: security/README.md
       - TLS: security/tls.md

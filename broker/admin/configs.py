@@ -84,8 +84,8 @@ class ConfigAdmin:
         found, version = self._zk.versioned_config(self.entity_path(resource_type, name))
         return self._passwords.readable(found) if resource_type == BROKER_RESOURCE and name else found, version
 
-    def alter(self, resource_type: int, name: str, operations: Sequence[Operation], *, validate_only: bool) -> None:
-        """Apply incremental operations to the stored overrides of a resource that is no logger."""
+    def alter(self, resource_type: int, name: str, operations: Sequence[Operation], *, validate_only: bool) -> bool:
+        """Apply incremental operations to a resource that is no logger. Returns whether they change its overrides."""
         write: Callable[..., None]
         if resource_type in _NO_NAME:
             _check_name(resource_type, name)
@@ -96,11 +96,12 @@ class ConfigAdmin:
             write = self.write_topic if is_topic else self.write_broker
             change = partial(self.apply, operations=operations, keys=TOPIC_KEYS if is_topic else BROKER_KEYS)
 
-        def attempt() -> None:
+        def attempt() -> bool:
             stored, version = self._versioned(resource_type, name)
-            write(name, change(stored), validate_only=validate_only, version=version)
+            write(name, wanted := change(stored), validate_only=validate_only, version=version)
+            return wanted != stored
 
-        without_conflict(attempt)
+        return without_conflict(attempt)
 
     def entity_path(self, resource_type: int, name: str) -> str:
         """Return the entity path of a config resource.

@@ -100,22 +100,27 @@ class OriginAdmin:
                 with partition.lock:
                     pass
 
-    def write(self, origins: Mapping[str, Origin | None]) -> dict[str, ApiError]:
-        """Change the origins of topics, with a fixed number of round trips to ZooKeeper. Returns the refusals."""
+    def write(self, origins: Mapping[str, Origin | None], states: dict[str, str]) -> dict[str, ApiError]:
+        """Change the origins of topics, with a fixed number of round trips to ZooKeeper. Returns the refusals.
+
+        `states` gets the new state of each topic that has changed its state, in words.
+        """
         left = {topic: origin or ORIGINAL for topic, origin in origins.items()}
         refusals: dict[str, ApiError] = {}
 
         def attempt() -> None:
             nonlocal left
-            left = {topic: left[topic] for topic in self._write_once(left, refusals)}
+            left = {topic: left[topic] for topic in self._write_once(left, refusals, states)}
             if left:
                 raise ConfigConflictError(f"the origin of {min(left)}")
 
         without_conflict(attempt)
         return refusals
 
-    def _write_once(self, origins: Mapping[str, Origin], refusals: dict[str, ApiError]) -> list[str]:
-        """Add to `refusals`, and return the topics whose origins have changed meanwhile."""
+    def _write_once(
+        self, origins: Mapping[str, Origin], refusals: dict[str, ApiError], states: dict[str, str]
+    ) -> list[str]:
+        """Add to `refusals` and `states`, and return the topics whose origins have changed meanwhile."""
         stored = read_origin_znodes(self._zk, list(origins))
         znodes, deleted = self._zk.topics(origins), self._zk.topics_to_delete()
         changes, news = [], {}
@@ -140,6 +145,7 @@ class OriginAdmin:
         conflicts = write_origin_znodes(self._zk, changes)
         for topic in sorted(news.keys() - conflicts):
             logger.info("topic %s %s", topic, news[topic])
+            states[topic] = news[topic]
         return conflicts
 
 

@@ -22,7 +22,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest, AddOffsetsToTxnResponse
 
 
-@api(ApiKey.ADD_OFFSETS_TO_TXN, versions=(0, 4))
+@api(ApiKey.ADD_OFFSETS_TO_TXN, versions=(0, 4), audit=None)
 def handle(call: Call[AddOffsetsToTxnRequest]) -> AddOffsetsToTxnResponse | None:
     """Add the group's partition; answers once the change is replicated."""
     request, broker = call.request, call.broker

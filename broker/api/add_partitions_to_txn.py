@@ -50,7 +50,13 @@ def error_form(
     return AddPartitionsToTxnResponse(error_code=code)
 
 
-@api(ApiKey.ADD_PARTITIONS_TO_TXN, versions=(0, 5), error_form=error_form, is_quick=at_most(QUICK_TRANSACTION_BYTES))
+@api(
+    ApiKey.ADD_PARTITIONS_TO_TXN,
+    versions=(0, 5),
+    audit=None,
+    error_form=error_form,
+    is_quick=at_most(QUICK_TRANSACTION_BYTES),
+)
 def handle(call: Call[AddPartitionsToTxnRequest]) -> AddPartitionsToTxnResponse | None:
     """Add or verify partitions; answers once the change is replicated."""
     if call.version < 4:

@@ -8,7 +8,7 @@ from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.allocate_producer_ids import AllocateProducerIdsRequest
 
 
-@api(ApiKey.ALLOCATE_PRODUCER_IDS, versions=(0, 0))
+@api(ApiKey.ALLOCATE_PRODUCER_IDS, versions=(0, 0), audit=None)
 def handle(call: Call[AllocateProducerIdsRequest]) -> None:
     require_cluster_action(call)
     call.broker.controller.allocate_producer_ids(call.request, call.respond)

@@ -5,12 +5,20 @@ Versions: 1 a throttled client waits by itself (KIP-219); 2 flexible.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import suppress
 from functools import partial
 
 from odradek.broker.admin.configs import CLIENT_METRICS_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
-from odradek.broker.requests.checks.config_resources import alter_each, altered, authorize_alter_configs
+from odradek.broker.requests.checks.config_resources import (
+    alter_each,
+    altered,
+    authorize_alter_configs,
+    config_changes,
+    shown_values,
+)
 from odradek.broker.requests.holds.changes import once_configured
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import Audit, Call, api
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.alter_configs import (
@@ -19,6 +27,7 @@ from odradek.network.protocol.messages.alter_configs import (
     AlterConfigsResourceResponse,
     AlterConfigsResponse,
 )
+from odradek.reporting.audit import Change
 
 
 def _error_form(call: Call[AlterConfigsRequest], code: ErrorCode, message: str | None) -> AlterConfigsResponse:
@@ -26,7 +35,14 @@ def _error_form(call: Call[AlterConfigsRequest], code: ErrorCode, message: str |
     return AlterConfigsResponse(responses=[altered(each, make, code, message) for each in call.request.resources])
 
 
-@api(ApiKey.ALTER_CONFIGS, versions=(0, 2), error_form=_error_form)
+def _audit(call: Call[AlterConfigsRequest], response: AlterConfigsResponse) -> Iterator[Change]:
+    def details(resource: AlterConfigsResource, code: int) -> dict[str, object]:
+        return {"replace": shown_values(call, resource.resource_type, resource.configs, code)}
+
+    return config_changes(call, response.responses, details)
+
+
+@api(ApiKey.ALTER_CONFIGS, versions=(0, 2), audit=Audit(_audit), error_form=_error_form)
 def handle(call: Call[AlterConfigsRequest]) -> AlterConfigsResponse | None:
     answers = alter_each(call.request.resources, partial(_alter, call), AlterConfigsResourceResponse)
     return once_configured(call, AlterConfigsResponse(responses=answers), answers, replaces_all=True)
@@ -42,6 +58,9 @@ def _alter(call: Call[AlterConfigsRequest], resource: AlterConfigsResource) -> N
         overrides[config.name] = config.value
     admin, validate_only = call.broker.config_admin, call.request.validate_only
     authorize_alter_configs(call, resource.resource_type, resource.resource_name)
+    with suppress(ApiError, ValueError):  # the write has the error for a bad name
+        if admin.stored(resource.resource_type, resource.resource_name) == overrides:
+            call.unchanged.add((resource.resource_type, resource.resource_name))
     if resource.resource_type == TOPIC_RESOURCE:
         admin.write_topic(resource.resource_name, overrides, validate_only=validate_only)
     elif resource.resource_type == GROUP_RESOURCE:

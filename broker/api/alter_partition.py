@@ -12,7 +12,7 @@ from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.alter_partition import AlterPartitionRequest
 
 
-@api(ApiKey.ALTER_PARTITION, versions=(0, 3))
+@api(ApiKey.ALTER_PARTITION, versions=(0, 3), audit=None)
 def handle(call: Call[AlterPartitionRequest]) -> None:
     require_broker(call)
     call.broker.controller.alter_partition(call.request, call.version, call.respond)

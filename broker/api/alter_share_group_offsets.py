@@ -5,11 +5,12 @@ All state of the named partitions is replaced. A group that does not exist is cr
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
+from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.groups import error_fields, require_group, topic_error
 from odradek.broker.requests.checks.kafka4 import require_kafka4
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
@@ -21,11 +22,23 @@ from odradek.network.protocol.messages.alter_share_group_offsets import (
     AlterShareGroupOffsetsResponseTopic,
 )
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.reporting.audit import Change
 
 _DENIED = ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 
 
-@api(ApiKey.ALTER_SHARE_GROUP_OFFSETS, versions=(0, 0))
+def _audit(call: Call[AlterShareGroupOffsetsRequest], response: AlterShareGroupOffsetsResponse) -> Iterator[Change]:
+    codes = {
+        (it.topic_name, each.partition_index): each.error_code for it in response.responses for each in it.partitions
+    }
+    for topic in call.request.topics:
+        for each in topic.partitions:
+            code = codes.get((topic.topic_name, each.partition_index), response.error_code)
+            details = {"topic": topic.topic_name, "partition": each.partition_index, "offset": each.start_offset}
+            yield change("reset-offset", "group", call.request.group_id, code, **details)
+
+
+@api(ApiKey.ALTER_SHARE_GROUP_OFFSETS, versions=(0, 0), audit=Audit(_audit))
 def handle(call: Call[AlterShareGroupOffsetsRequest]) -> None:
     require_kafka4(call, "Share groups")
     request = call.request

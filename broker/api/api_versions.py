@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 _SOFTWARE = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 
 
-@api(ApiKey.API_VERSIONS, versions=(0, 5), kafka4_from=5, is_quick=at_most(QUICK_BYTES))
+@api(ApiKey.API_VERSIONS, versions=(0, 5), audit=None, kafka4_from=5, is_quick=at_most(QUICK_BYTES))
 def handle(call: Call[ApiVersionsRequest | None]) -> ApiVersionsResponse:
     return answer(call.broker, call.connection, call.version, call.request)
 

@@ -44,7 +44,7 @@ def _error_form(
     )
 
 
-@api(ApiKey.CONSUMER_GROUP_DESCRIBE, versions=(0, 1), error_form=_error_form)
+@api(ApiKey.CONSUMER_GROUP_DESCRIBE, versions=(0, 1), audit=None, error_form=_error_form)
 def handle(call: Call[ConsumerGroupDescribeRequest]) -> ConsumerGroupDescribeResponse:
     if not call.broker.group_coordinator.serves_consumer_protocol:
         switch = consumer_protocol_switch(call.broker.config)

@@ -27,7 +27,7 @@ from odradek.network.protocol.messages.consumer_group_heartbeat import (
 )
 
 
-@api(ApiKey.CONSUMER_GROUP_HEARTBEAT, versions=(0, 1))
+@api(ApiKey.CONSUMER_GROUP_HEARTBEAT, versions=(0, 1), audit=None)
 def handle(call: Call[ConsumerGroupHeartbeatRequest]) -> None:
     coordinator = call.broker.group_coordinator
     if not coordinator.serves_consumer_protocol:

@@ -12,7 +12,7 @@ from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest
 
 
-@api(ApiKey.CONTROLLED_SHUTDOWN, versions=(0, 3))
+@api(ApiKey.CONTROLLED_SHUTDOWN, versions=(0, 3), audit=None)
 def handle(call: Call[ControlledShutdownRequest]) -> None:
     require_broker(call)
     call.broker.controller.controlled_shutdown(call.request, call.respond)

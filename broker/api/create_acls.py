@@ -8,9 +8,11 @@ USER (KIP-373).
 
 from __future__ import annotations
 
-from odradek.broker.requests.checks.acl_codes import check_codes
+from collections.abc import Iterator
+
+from odradek.broker.requests.checks.acl_codes import acl_change, check_codes
 from odradek.broker.requests.checks.cluster_action import require_cluster
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.acl.bindings import ANY, LITERAL, MATCH, Binding, Entry, Pattern
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
@@ -21,6 +23,7 @@ from odradek.network.protocol.messages.create_acls import (
     CreateAclsRequest,
     CreateAclsResponse,
 )
+from odradek.reporting.audit import Change
 
 
 def _error_form(call: Call[CreateAclsRequest], code: ErrorCode, message: str | None) -> CreateAclsResponse:
@@ -29,7 +32,14 @@ def _error_form(call: Call[CreateAclsRequest], code: ErrorCode, message: str | N
     )
 
 
-@api(ApiKey.CREATE_ACLS, versions=(0, 3), error_form=_error_form)
+def _audit(call: Call[CreateAclsRequest], response: CreateAclsResponse) -> Iterator[Change]:
+    results = {_binding(wanted): each for wanted, each in zip(call.request.creations, response.results, strict=True)}
+    for binding, result in results.items():
+        if result.error_code or binding not in call.unchanged:
+            yield acl_change("create", binding, result.error_code)
+
+
+@api(ApiKey.CREATE_ACLS, versions=(0, 3), audit=Audit(_audit), error_form=_error_form)
 def handle(call: Call[CreateAclsRequest]) -> CreateAclsResponse:
     for wanted in call.request.creations:
         check_codes(
@@ -44,10 +54,13 @@ def handle(call: Call[CreateAclsRequest]) -> CreateAclsResponse:
     acls = call.broker.acls
     if acls is None:
         raise ApiError(ErrorCode.SECURITY_DISABLED, "No Authorizer is configured.")
+    if any(map(_is_filter, call.request.creations)):
+        raise ApiError(ErrorCode.UNKNOWN_SERVER_ERROR)
     bindings = [_binding(wanted) for wanted in call.request.creations]
     errors: list[ApiError | None] = [_fault(binding.pattern) for binding in bindings]
     valid = [number for number, error in enumerate(errors) if error is None]
-    for number, error in zip(valid, acls.create_acls([bindings[number] for number in valid]), strict=True):
+    created = acls.create_acls([bindings[number] for number in valid], on_existing=call.unchanged.update)
+    for number, error in zip(valid, created, strict=True):
         errors[number] = error
     return CreateAclsResponse(
         results=[
@@ -59,11 +72,13 @@ def handle(call: Call[CreateAclsRequest]) -> CreateAclsResponse:
     )
 
 
-def _binding(wanted: AclCreation) -> Binding:
-    """The ACL binding of a creation. Raises ApiError for what only a filter may say, which fails the whole request."""
+def _is_filter(wanted: AclCreation) -> bool:
+    """Whether a creation has what only a filter may say, which fails the whole request."""
     codes = (wanted.resource_type, wanted.resource_pattern_type, wanted.operation, wanted.permission_type)
-    if ANY in codes or wanted.resource_pattern_type == MATCH:
-        raise ApiError(ErrorCode.UNKNOWN_SERVER_ERROR)
+    return ANY in codes or wanted.resource_pattern_type == MATCH
+
+
+def _binding(wanted: AclCreation) -> Binding:
     return Binding(
         Pattern(wanted.resource_type, wanted.resource_name, wanted.resource_pattern_type),
         Entry(wanted.principal, wanted.host, wanted.operation, wanted.permission_type),

@@ -6,9 +6,12 @@ for it (KIP-373).
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
+from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.checks.token_callers import caller_of, require_proof, require_tokens
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.broker.security.delegation_tokens import Principal
 from odradek.network.protocol.api import ApiKey
@@ -17,6 +20,7 @@ from odradek.network.protocol.messages.create_delegation_token import (
     CreateDelegationTokenRequest,
     CreateDelegationTokenResponse,
 )
+from odradek.reporting.audit import Change
 
 _USER = "User"
 
@@ -51,7 +55,14 @@ def _owner(call: Call[CreateDelegationTokenRequest]) -> Principal:
     return caller_of(call)
 
 
-@api(ApiKey.CREATE_DELEGATION_TOKEN, versions=(0, 3), error_form=_error_form)
+def _audit(call: Call[CreateDelegationTokenRequest], response: CreateDelegationTokenResponse) -> Iterator[Change]:
+    renewers = [str(Principal(each.principal_type, each.principal_name)) for each in call.request.renewers]
+    details = {"owner": str(_owner(call)), "renewers": renewers or None}
+    expires_ms = None if response.error_code else response.expiry_timestamp_ms
+    yield change("create", "token", response.token_id, response.error_code, **details, expires_ms=expires_ms)
+
+
+@api(ApiKey.CREATE_DELEGATION_TOKEN, versions=(0, 3), audit=Audit(_audit), error_form=_error_form)
 def handle(call: Call[CreateDelegationTokenRequest]) -> CreateDelegationTokenResponse:
     request = call.request
     owner, caller = _owner(call), caller_of(call)

@@ -7,11 +7,13 @@ slowing it down (KIP-599).
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator
 from functools import partial
 
 from odradek.broker.admin.topics import free
 from odradek.broker.requests.checks.access import require_controller
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.checks.audit import change
+from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.controller.zk.session import SessionExpiredError
 from odradek.controller.zk.znodes import paths
@@ -23,6 +25,7 @@ from odradek.network.protocol.messages.create_partitions import (
     CreatePartitionsTopic,
     CreatePartitionsTopicResult,
 )
+from odradek.reporting.audit import Change
 
 
 def _error_form(call: Call[CreatePartitionsRequest], code: ErrorCode, message: str | None) -> CreatePartitionsResponse:
@@ -41,7 +44,15 @@ def _is_being_deleted(call: Call[CreatePartitionsRequest], name: str) -> bool:
         raise ApiError(ErrorCode.NOT_CONTROLLER) from None
 
 
-@api(ApiKey.CREATE_PARTITIONS, versions=(0, 3), error_form=_error_form, needs_brokers=True)
+def _audit(call: Call[CreatePartitionsRequest], response: CreatePartitionsResponse) -> Iterator[Change]:
+    counts = {topic.name: topic.count for topic in call.request.topics}
+    for each in response.results:
+        has_them = call.broker.metadata_cache.partition_count(each.name) == counts[each.name]
+        if not (has_them and each.error_code == ErrorCode.INVALID_PARTITIONS):
+            yield change("add-partitions", "topic", each.name, each.error_code, partitions=counts[each.name])
+
+
+@api(ApiKey.CREATE_PARTITIONS, versions=(0, 3), audit=Audit(_audit), error_form=_error_form, needs_brokers=True)
 def handle(call: Call[CreatePartitionsRequest]) -> None:
     require_controller(call)
     request, broker = call.request, call.broker

@@ -12,13 +12,17 @@ mutation quota refuses the request (KIP-599); 7 the topic's id.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator
 from functools import partial
 
+from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.broker.admin.topics import free
 from odradek.broker.config.dynamic.view import Source
 from odradek.broker.requests.checks.access import may_create_topic, require_controller
+from odradek.broker.requests.checks.audit import change
+from odradek.broker.requests.checks.config_resources import shown_values
 from odradek.broker.requests.checks.groups import may
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
@@ -29,6 +33,7 @@ from odradek.network.protocol.messages.create_topics import (
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
+from odradek.reporting.audit import Change
 
 _METADATA_TOPIC = "__cluster_metadata"
 
@@ -41,7 +46,17 @@ def _failed(name: str, code: ErrorCode, message: str | None = None) -> Creatable
     return CreatableTopicResult(name=name, error_code=code, error_message=message, configs=[])
 
 
-@api(ApiKey.CREATE_TOPICS, versions=(0, 7), error_form=_error_form, needs_brokers=True)
+def _audit(call: Call[CreateTopicsRequest], response: CreateTopicsResponse) -> Iterator[Change]:
+    for topic, result in zip(call.request.topics, response.topics, strict=True):
+        if (code := result.error_code) != ErrorCode.TOPIC_ALREADY_EXISTS:
+            partitions = max(result.num_partitions, topic.num_partitions, len(topic.assignments))
+            factor = max(result.replication_factor, topic.replication_factor)
+            sizes = {name: count for name, count in (("partitions", partitions), ("replicas", factor)) if count > 0}
+            configs = shown_values(call, TOPIC_RESOURCE, topic.configs, code)
+            yield change("create", "topic", topic.name, code, **sizes, configs=configs or None)
+
+
+@api(ApiKey.CREATE_TOPICS, versions=(0, 7), audit=Audit(_audit), error_form=_error_form, needs_brokers=True)
 def handle(call: Call[CreateTopicsRequest]) -> None:
     require_controller(call)
     request = call.request

@@ -9,10 +9,12 @@ USER (KIP-373).
 
 from __future__ import annotations
 
-from odradek.broker.requests.checks.acl_codes import check_codes, filter_of
+from collections.abc import Iterator
+
+from odradek.broker.requests.checks.acl_codes import acl_change, check_codes, filter_of
 from odradek.broker.requests.checks.cluster_action import require_cluster
-from odradek.broker.requests.registry import Call, api
-from odradek.broker.security.acl.bindings import ANY, LITERAL, Binding
+from odradek.broker.requests.registry import Audit, Call, api
+from odradek.broker.security.acl.bindings import ANY, LITERAL, Binding, Entry, Pattern
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -22,6 +24,7 @@ from odradek.network.protocol.messages.delete_acls import (
     DeleteAclsRequest,
     DeleteAclsResponse,
 )
+from odradek.reporting.audit import Change
 
 
 def _error_form(call: Call[DeleteAclsRequest], code: ErrorCode, message: str | None) -> DeleteAclsResponse:
@@ -30,7 +33,17 @@ def _error_form(call: Call[DeleteAclsRequest], code: ErrorCode, message: str | N
     )
 
 
-@api(ApiKey.DELETE_ACLS, versions=(0, 3), error_form=_error_form)
+def _audit(call: Call[DeleteAclsRequest], response: DeleteAclsResponse) -> Iterator[Change]:
+    for wanted, result in zip(call.request.filters, response.filter_results, strict=True):
+        if result.error_code:
+            yield acl_change("delete", filter_of(wanted), result.error_code)
+        for each in result.matching_acls:
+            pattern = Pattern(each.resource_type, each.resource_name, each.pattern_type)
+            entry = Entry(each.principal, each.host, each.operation, each.permission_type)
+            yield acl_change("delete", Binding(pattern, entry), each.error_code)
+
+
+@api(ApiKey.DELETE_ACLS, versions=(0, 3), audit=Audit(_audit), error_form=_error_form)
 def handle(call: Call[DeleteAclsRequest]) -> DeleteAclsResponse:
     for wanted in call.request.filters:
         check_codes(

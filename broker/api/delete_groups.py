@@ -5,10 +5,11 @@ Versions: 1 a throttled client waits by itself (KIP-219); 2 flexible; 3 error me
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
+from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.groups import may
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -17,13 +18,20 @@ from odradek.network.protocol.messages.delete_groups import (
     DeleteGroupsRequest,
     DeleteGroupsResponse,
 )
+from odradek.reporting.audit import Change
 
 
 def _error_form(call: Call[DeleteGroupsRequest], code: ErrorCode, message: str | None) -> DeleteGroupsResponse:
     return _response(dict.fromkeys(call.request.groups_names, ApiError(code, message)))
 
 
-@api(ApiKey.DELETE_GROUPS, versions=(0, 3), error_form=_error_form, kafka4_from=3)
+def _audit(call: Call[DeleteGroupsRequest], response: DeleteGroupsResponse) -> Iterator[Change]:
+    for each in response.results:
+        if each.error_code != ErrorCode.GROUP_ID_NOT_FOUND:
+            yield change("delete", "group", each.group_id, each.error_code)
+
+
+@api(ApiKey.DELETE_GROUPS, versions=(0, 3), audit=Audit(_audit), error_form=_error_form, kafka4_from=3)
 def handle(call: Call[DeleteGroupsRequest]) -> None:
     names = call.request.groups_names
     allowed = [name for name in names if may(call, Operation.DELETE, ResourceType.GROUP, name)]

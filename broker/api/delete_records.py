@@ -8,11 +8,14 @@ Versions: 1 a throttled client waits by itself (KIP-219); 2 flexible.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
 
 from odradek.broker.replication.health import only_copies
 from odradek.broker.replication.results import DeleteRecordsResult
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.checks.audit import change
+from odradek.broker.requests.checks.groups import partitions_of
+from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
@@ -24,6 +27,7 @@ from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsTopicResult,
 )
 from odradek.network.protocol.replica_tags import GivenUp, GiveUp, carried, tags_of
+from odradek.reporting.audit import Change
 
 
 def _error_form(call: Call[DeleteRecordsRequest], code: ErrorCode, message: str | None) -> DeleteRecordsResponse:
@@ -49,6 +53,7 @@ def _give_up(call: Call[DeleteRecordsRequest], asked: GiveUp) -> None:
     assert broker.replica_manager.repairs is not None
     slots = broker.replica_manager.partitions
     missing = only_copies.without_logs(slots.online(), broker.metadata_cache.snapshot) if asked.is_for_missing else []
+    call.found |= dict.fromkeys(each.topic_partition for each in missing)
     topics = {each.topic_partition.topic for each in missing} if asked.is_for_missing else {asked.topic}
     if not all(broker.authorizer.authorize(call.connection, Operation.DELETE, ResourceType.TOPIC, it) for it in topics):
         respond(GivenUp(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED))
@@ -75,7 +80,33 @@ def _may_delete(call: Call[DeleteRecordsRequest], topic: str) -> bool:
     return may_fill or authorize(Operation.DELETE)
 
 
-@api(ApiKey.DELETE_RECORDS, versions=(0, 2), error_form=_error_form)
+def _audit(call: Call[DeleteRecordsRequest], response: DeleteRecordsResponse) -> Iterator[Change]:
+    if not call.request.topics and (given_up := carried(call.request, GiveUp)) is not None:
+        yield from _losses(
+            call, given_up, carried(response, GivenUp) or GivenUp(error_code=ErrorCode.REQUEST_TIMED_OUT)
+        )
+    asked = dict(partitions_of(call.request.topics))
+    for tp, each in partitions_of(response.topics):
+        code, start = each.error_code, call.found.get(tp)
+        if code or start is None or each.low_watermark > start:
+            before = asked[tp].offset if code else each.low_watermark
+            found = change(
+                "delete-records", "topic", tp.topic, code, partition=tp.partition, before=before, previous=start
+            )
+            yield found._replace(routine=tp)  # Kafka Streams purges its repartition topics all the time
+
+
+def _losses(call: Call[DeleteRecordsRequest], asked: GiveUp, outcome: GivenUp) -> Iterator[Change]:
+    code = outcome.error_code
+    if asked.is_for_missing:
+        for topic, partition in call.found:
+            yield change("give-up", "topic", topic, code, partition=partition, offsets="all")
+    elif code or outcome.offsets:
+        offsets = [[each.start, each.end - 1] for each in outcome.offsets]
+        yield change("give-up", "topic", asked.topic, code, partition=asked.partition, offsets=offsets or None)
+
+
+@api(ApiKey.DELETE_RECORDS, versions=(0, 2), audit=Audit(_audit), error_form=_error_form)
 def handle(call: Call[DeleteRecordsRequest]) -> None:
     request, broker = call.request, call.broker
     if not request.topics and (given_up := carried(request, GiveUp)) is not None:
@@ -93,6 +124,8 @@ def handle(call: Call[DeleteRecordsRequest]) -> None:
                 failed[tp] = DeleteRecordsResult(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
             else:
                 offsets[tp] = partition.offset
+                if (log := broker.replica_manager.partitions.get_log(tp)) is not None:
+                    call.found[tp] = log.log_start_offset
 
     def respond(results: dict[TopicPartition, DeleteRecordsResult]) -> None:
         topics: dict[str, list[DeleteRecordsPartitionResult]] = {}

@@ -5,11 +5,12 @@ A member that subscribes to such a topic later starts where `share.auto.offset.r
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
+from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.groups import error_fields, require_group, topic_error
 from odradek.broker.requests.checks.kafka4 import require_kafka4
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -19,9 +20,18 @@ from odradek.network.protocol.messages.delete_share_group_offsets import (
     DeleteShareGroupOffsetsResponseTopic,
 )
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.reporting.audit import Change
 
 
-@api(ApiKey.DELETE_SHARE_GROUP_OFFSETS, versions=(0, 0))
+def _audit(call: Call[DeleteShareGroupOffsetsRequest], response: DeleteShareGroupOffsetsResponse) -> Iterator[Change]:
+    codes = {each.topic_name: each.error_code for each in response.responses}
+    for name in dict.fromkeys(topic.topic_name for topic in call.request.topics):
+        code = codes.get(name, response.error_code)
+        if code not in (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
+            yield change("delete-offset", "group", call.request.group_id, code, topic=name)
+
+
+@api(ApiKey.DELETE_SHARE_GROUP_OFFSETS, versions=(0, 0), audit=Audit(_audit))
 def handle(call: Call[DeleteShareGroupOffsetsRequest]) -> None:
     require_kafka4(call, "Share groups")
     require_group(call, Operation.DELETE, call.request.group_id)

@@ -9,6 +9,6 @@ from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.delete_share_group_state import DeleteShareGroupStateRequest
 
 
-@api(ApiKey.DELETE_SHARE_GROUP_STATE, versions=(0, 0), error_form=error_form(DELETE), kafka4_from=0)
+@api(ApiKey.DELETE_SHARE_GROUP_STATE, versions=(0, 0), audit=None, error_form=error_form(DELETE), kafka4_from=0)
 def handle(call: Call[DeleteShareGroupStateRequest]) -> None:
     serve(DELETE, call)

@@ -10,12 +10,14 @@ versions get INVALID_REQUEST; 4 flexible; 5 room for error messages, and a mutat
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
 
 from odradek.broker.admin.topics import free
 from odradek.broker.requests.checks.access import require_controller
+from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.groups import topic_error
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -24,7 +26,8 @@ from odradek.network.protocol.messages.delete_topics import (
     DeleteTopicsRequest,
     DeleteTopicsResponse,
 )
-from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.network.protocol.uuids import ZERO_UUID, to_text
+from odradek.reporting.audit import Change
 
 
 def _error_form(call: Call[DeleteTopicsRequest], code: ErrorCode, message: str | None) -> DeleteTopicsResponse:
@@ -40,7 +43,15 @@ def _error_form(call: Call[DeleteTopicsRequest], code: ErrorCode, message: str |
     return DeleteTopicsResponse(responses=answers)
 
 
-@api(ApiKey.DELETE_TOPICS, versions=(0, 6), error_form=_error_form, needs_brokers=True)
+def _audit(call: Call[DeleteTopicsRequest], response: DeleteTopicsResponse) -> Iterator[Change]:
+    for each in response.responses:
+        if each.error_code not in (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID):
+            topic_id = None if each.topic_id == ZERO_UUID else to_text(each.topic_id)
+            name = each.name or call.broker.metadata_cache.topic_name(each.topic_id) or ""
+            yield change("delete", "topic", name, each.error_code, topic_id=topic_id)
+
+
+@api(ApiKey.DELETE_TOPICS, versions=(0, 6), audit=Audit(_audit), error_form=_error_form, needs_brokers=True)
 def handle(call: Call[DeleteTopicsRequest]) -> None:
     require_controller(call)
     request, broker = call.request, call.broker

@@ -24,7 +24,7 @@ from odradek.network.protocol.messages.describe_acls import (
 )
 
 
-@api(ApiKey.DESCRIBE_ACLS, versions=(0, 3))
+@api(ApiKey.DESCRIBE_ACLS, versions=(0, 3), audit=None)
 def handle(call: Call[DescribeAclsRequest]) -> DescribeAclsResponse:
     request = call.request
     check_codes(

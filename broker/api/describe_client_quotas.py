@@ -31,7 +31,7 @@ def _error_form(
     return DescribeClientQuotasResponse(error_code=code, error_message=message, entries=None)
 
 
-@api(ApiKey.DESCRIBE_CLIENT_QUOTAS, versions=(0, 1), error_form=_error_form)
+@api(ApiKey.DESCRIBE_CLIENT_QUOTAS, versions=(0, 1), audit=None, error_form=_error_form)
 def handle(call: Call[DescribeClientQuotasRequest]) -> DescribeClientQuotasResponse:
     require_cluster(call, Operation.DESCRIBE_CONFIGS)
     wanted = _filter(call.request.components)

@@ -24,7 +24,7 @@ from odradek.network.protocol.replica_tags import TAG, is_tagged, tags_of
 _BROKERS, _CONTROLLERS = 1, 2
 
 
-@api(ApiKey.DESCRIBE_CLUSTER, versions=(0, 2), kafka4_from=2, needs_brokers=True)
+@api(ApiKey.DESCRIBE_CLUSTER, versions=(0, 2), audit=None, kafka4_from=2, needs_brokers=True)
 def handle(call: Call[DescribeClusterRequest]) -> DescribeClusterResponse:
     request, broker = call.request, call.broker
     if request.endpoint_type == _CONTROLLERS:

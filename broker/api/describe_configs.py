@@ -61,7 +61,7 @@ def _answer(resource: DescribeConfigsResource, code: ErrorCode, message: str | N
     )
 
 
-@api(ApiKey.DESCRIBE_CONFIGS, versions=(0, 4), error_form=_error_form)
+@api(ApiKey.DESCRIBE_CONFIGS, versions=(0, 4), audit=None, error_form=_error_form)
 def handle(call: Call[DescribeConfigsRequest]) -> DescribeConfigsResponse:
     if not call.request.resources and (asked := carried(call.request, TopicOrigins)) is not None:
         return DescribeConfigsResponse(unknown_tags=tags_of(describe_origins(call, asked)))

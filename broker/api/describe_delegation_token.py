@@ -23,7 +23,7 @@ from odradek.network.protocol.messages.describe_delegation_token import (
 )
 
 
-@api(ApiKey.DESCRIBE_DELEGATION_TOKEN, versions=(0, 3))
+@api(ApiKey.DESCRIBE_DELEGATION_TOKEN, versions=(0, 3), audit=None)
 def handle(call: Call[DescribeDelegationTokenRequest]) -> DescribeDelegationTokenResponse:
     require_proof(call)
     tokens = require_tokens(call)

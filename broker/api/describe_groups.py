@@ -29,7 +29,7 @@ def _error_form(call: Call[DescribeGroupsRequest], code: ErrorCode, message: str
     )
 
 
-@api(ApiKey.DESCRIBE_GROUPS, versions=(0, 6), error_form=_error_form, kafka4_from=6)
+@api(ApiKey.DESCRIBE_GROUPS, versions=(0, 6), audit=None, error_form=_error_form, kafka4_from=6)
 def handle(call: Call[DescribeGroupsRequest]) -> DescribeGroupsResponse:
     return DescribeGroupsResponse(groups=[_describe(call, group_id) for group_id in call.request.groups])
 

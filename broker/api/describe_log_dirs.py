@@ -10,6 +10,7 @@ which none is here (KIP-1066).
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -17,8 +18,9 @@ from odradek.broker.replication.health.only_copies import without_logs
 from odradek.broker.replication.health.reports import outside_replicas
 from odradek.broker.replication.repair.compaction import held_back
 from odradek.broker.replication.replica_manager import ReplicaManager
+from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.cluster_action import require_cluster
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.log.config import MAX_INT64
 from odradek.log.directory.file_system import file_system_name
@@ -43,12 +45,23 @@ from odradek.network.protocol.messages.describe_log_dirs import (
 )
 from odradek.network.protocol.replica_tags import HeldBack, MissingCopy, is_tagged, tags_of
 from odradek.platform.files import long_path, plain_path
+from odradek.reporting.audit import Change
 
 if TYPE_CHECKING:
     from odradek.broker.tiering.shared import Tiering
 
 
-@api(ApiKey.DESCRIBE_LOG_DIRS, versions=(0, 5), kafka4_from=5)
+def _audit(call: Call[DescribeLogDirsRequest], response: DescribeLogDirsResponse) -> Iterator[Change]:
+    for each in call.request.remove_set_aside if response.error_code else call.found.values():
+        yield change("delete-file", "topic", each.topic, response.error_code, partition=each.partition, path=each.path)
+
+
+@api(
+    ApiKey.DESCRIBE_LOG_DIRS,
+    versions=(0, 5),
+    audit=Audit(_audit, lambda call: bool(call.request.remove_set_aside)),
+    kafka4_from=5,
+)
 def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     broker = call.broker
     starts_scrub = call.request.start_scrub
@@ -100,22 +113,23 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
         _add_damage(response, manager.log_manager)
         for result in (each for each in results if not each.error_code):
             for log in by_directory.get(long_path(result.log_dir), ()):
-                response.set_aside += _set_aside(log, call.request.remove_set_aside)
+                response.set_aside += _set_aside(call, log)
     return response
 
 
-def _set_aside(log: PartitionLog, unwanted: list[SetAsideFile]) -> list[SetAsideFile]:
-    """Delete the `unwanted` set-aside files of a log, and list the rest.
+def _set_aside(call: Call[DescribeLogDirsRequest], log: PartitionLog) -> list[SetAsideFile]:
+    """Delete those set-aside files of a log that the request names, and list the rest.
 
     One that has changed since it was listed stays.
     """
-    (topic, partition), named = log.topic_partition, {(each.path, each.size) for each in unwanted}
+    (topic, partition), named = log.topic_partition, {(each.path, each.size) for each in call.request.remove_set_aside}
     files = [
         SetAsideFile(topic=topic, partition=partition, path=plain_path(os.path.join(log.directory, name)), size=size)
         for name, size in set_aside_sizes(log).items()
     ]
-    if doomed := [os.path.basename(each.path) for each in files if (each.path, each.size) in named]:
-        remove_set_aside(log, doomed, "an operator has asked for it")
+    if doomed := {each.path: each for each in files if (each.path, each.size) in named}:
+        remove_set_aside(log, [os.path.basename(path) for path in doomed], "an operator has asked for it")
+        call.found |= doomed
     return [each for each in files if (each.path, each.size) not in named]
 
 

@@ -34,7 +34,7 @@ def error_form(call: Call[DescribeProducersRequest], code: ErrorCode, message: s
     )
 
 
-@api(ApiKey.DESCRIBE_PRODUCERS, versions=(0, 0), error_form=error_form)
+@api(ApiKey.DESCRIBE_PRODUCERS, versions=(0, 0), audit=None, error_form=error_form)
 def handle(call: Call[DescribeProducersRequest]) -> DescribeProducersResponse:
     """Active producers by partition."""
     return DescribeProducersResponse(

@@ -38,7 +38,7 @@ def _error_form(call: _Call, code: ErrorCode, message: str | None) -> DescribeSh
     return DescribeShareGroupOffsetsResponse(groups=[_failed(each.group_id, error) for each in call.request.groups])
 
 
-@api(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, versions=(0, 1), error_form=_error_form)
+@api(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, versions=(0, 1), audit=None, error_form=_error_form)
 def handle(call: _Call) -> None:
     require_kafka4(call, "Share groups")
     gather(

@@ -36,7 +36,14 @@ def _error_form(call: _Call, code: ErrorCode, message: str | None) -> DescribeTo
     return DescribeTopicPartitionsResponse(topics=[_failed(topic.name, code) for topic in call.request.topics])
 
 
-@api(ApiKey.DESCRIBE_TOPIC_PARTITIONS, versions=(0, 0), error_form=_error_form, needs_brokers=True, kafka4_from=0)
+@api(
+    ApiKey.DESCRIBE_TOPIC_PARTITIONS,
+    versions=(0, 0),
+    audit=None,
+    error_form=_error_form,
+    needs_brokers=True,
+    kafka4_from=0,
+)
 def handle(call: _Call) -> DescribeTopicPartitionsResponse:
     request, snapshot = call.request, call.broker.metadata_cache.snapshot
     named = {topic.name for topic in request.topics}

@@ -16,7 +16,7 @@ from odradek.network.protocol.messages.describe_transactions import (
 )
 
 
-@api(ApiKey.DESCRIBE_TRANSACTIONS, versions=(0, 0))
+@api(ApiKey.DESCRIBE_TRANSACTIONS, versions=(0, 0), audit=None)
 def handle(call: Call[DescribeTransactionsRequest]) -> DescribeTransactionsResponse:
     """One entry an id, with its own error."""
     return DescribeTransactionsResponse(

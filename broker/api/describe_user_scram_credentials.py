@@ -37,7 +37,7 @@ def _error_form(
     )
 
 
-@api(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS, versions=(0, 0), error_form=_error_form)
+@api(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS, versions=(0, 0), audit=None, error_form=_error_form)
 def handle(call: Call[DescribeUserScramCredentialsRequest]) -> DescribeUserScramCredentialsResponse:
     require_cluster(call, Operation.DESCRIBE)
     asked = Counter(user.name for user in call.request.users or ())

@@ -9,9 +9,12 @@ Versions: 1 the type of the election and a top-level error (KIP-460), where befo
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from odradek.broker.replication.waiting.delayed_elect_leader import DelayedElectLeader
+from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.cluster_action import require_cluster
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.controller.partitions.election_requests import ElectionResult, ElectionType
 from odradek.log.topic_partition import TopicPartition
@@ -24,6 +27,7 @@ from odradek.network.protocol.messages.elect_leaders import (
     ReplicaElectionResult,
 )
 from odradek.network.protocol.replica_tags import is_tagged
+from odradek.reporting.audit import Change
 
 
 def _error_form(call: Call[ElectLeadersRequest], code: ErrorCode, message: str | None) -> ElectLeadersResponse:
@@ -49,7 +53,19 @@ def _response(results: dict[TopicPartition, ElectionResult], code: ErrorCode) ->
     )
 
 
-@api(ApiKey.ELECT_LEADERS, versions=(0, 2), error_form=_error_form)
+def _audit(call: Call[ElectLeadersRequest], response: ElectLeadersResponse) -> Iterator[Change]:
+    election = "unclean" if call.request.election_type == ElectionType.UNCLEAN.value else "preferred"
+    if response.error_code and not response.replica_election_results:
+        yield change("elect", "topic", "*", response.error_code, election=election)
+    for topic in response.replica_election_results:
+        for each in topic.partition_result:
+            if (code := each.error_code) != ErrorCode.ELECTION_NOT_NEEDED:
+                state = None if code else call.broker.metadata_cache.partition_state(topic.topic, each.partition_id)
+                details = {"partition": each.partition_id, "election": election, "leader": state and state.leader}
+                yield change("elect", "topic", topic.topic, code, **details)
+
+
+@api(ApiKey.ELECT_LEADERS, versions=(0, 2), audit=Audit(_audit), error_form=_error_form)
 def handle(call: Call[ElectLeadersRequest]) -> None:
     require_cluster(call, Operation.ALTER)
     request, broker = call.request, call.broker

@@ -23,7 +23,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
 
 
-@api(ApiKey.END_TXN, versions=(0, 5), kafka4_from=5, is_quick=at_most(QUICK_TRANSACTION_BYTES))
+@api(ApiKey.END_TXN, versions=(0, 5), audit=None, kafka4_from=5, is_quick=at_most(QUICK_TRANSACTION_BYTES))
 def handle(call: Call[EndTxnRequest]) -> EndTxnResponse | None:
     """Decide the transaction."""
     request = call.request

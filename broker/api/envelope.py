@@ -11,6 +11,6 @@ from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.envelope import EnvelopeRequest, EnvelopeResponse
 
 
-@api(ApiKey.ENVELOPE, versions=(0, 0))
+@api(ApiKey.ENVELOPE, versions=(0, 0), audit=None)
 def handle(call: Call[EnvelopeRequest]) -> EnvelopeResponse:
     raise RefusedError("requests are not forwarded in ZooKeeper mode")

@@ -48,7 +48,7 @@ def _error_form(call: Call[FetchRequest], code: ErrorCode, message: str | None) 
     return FetchResponse(responses=topics)
 
 
-@api(ApiKey.FETCH, versions=(0, 18), kafka4_from=18, error_form=_error_form, is_grouped=True)
+@api(ApiKey.FETCH, versions=(0, 18), audit=None, kafka4_from=18, error_form=_error_form, is_grouped=True)
 def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Admission:
     parse_next = partial(parse_once, {}) if len(requests) > 1 else parse
     sessions, most, left = broker.fetch_bounds.sessions, budget.fetch_partitions, budget.turn_partitions

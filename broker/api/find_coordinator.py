@@ -14,7 +14,7 @@ from odradek.broker.internal_topic_names import partition_for
 from odradek.broker.requests.checks.access import require
 from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.holds.topics import create_and_hold
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import BY_HANDLER, Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.controller.topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
 from odradek.network.protocol.api import ApiKey
@@ -42,7 +42,7 @@ def _error_form(call: Call[FindCoordinatorRequest], code: ErrorCode, message: st
     return _response(call, [_failed(key, code, message) for key in keys])
 
 
-@api(ApiKey.FIND_COORDINATOR, versions=(0, 6), error_form=_error_form, needs_brokers=True)
+@api(ApiKey.FIND_COORDINATOR, versions=(0, 6), audit=BY_HANDLER, error_form=_error_form, needs_brokers=True)
 def handle(call: Call[FindCoordinatorRequest]) -> FindCoordinatorResponse | None:
     request, version = call.request, call.version
     if request.key_type == _SHARE and version >= 6:

@@ -17,7 +17,7 @@ from odradek.network.protocol.messages.get_telemetry_subscriptions import (
 from odradek.network.protocol.uuids import ZERO_UUID, new_uuid
 
 
-@api(ApiKey.GET_TELEMETRY_SUBSCRIPTIONS, versions=(0, 0), enabled=is_enabled)
+@api(ApiKey.GET_TELEMETRY_SUBSCRIPTIONS, versions=(0, 0), audit=None, enabled=is_enabled)
 def handle(call: Call[GetTelemetrySubscriptionsRequest]) -> GetTelemetrySubscriptionsResponse:
     """Tell the client which metrics to push, and how often. A client without an id gets one."""
     telemetry = call.broker.telemetry

@@ -24,7 +24,7 @@ def _is_quick(broker: BrokerContext, request: Request) -> bool:
     return request.size <= QUICK_BYTES and not is_group_busy(broker, request.message.group_id)
 
 
-@api(ApiKey.HEARTBEAT, versions=(0, 4), is_quick=_is_quick)
+@api(ApiKey.HEARTBEAT, versions=(0, 4), audit=None, is_quick=_is_quick)
 def handle(call: Call[HeartbeatRequest]) -> HeartbeatResponse:
     request = call.request
     require_static_members(call, request.group_instance_id)

@@ -7,6 +7,7 @@ Versions: 1 flexible.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
 
 from odradek.broker.admin.configs import (
@@ -19,10 +20,16 @@ from odradek.broker.admin.configs import (
 )
 from odradek.broker.config.dynamic import loggers
 from odradek.broker.requests.checks.cluster_action import require_cluster
-from odradek.broker.requests.checks.config_resources import alter_each, altered, authorize_alter_configs
-from odradek.broker.requests.checks.origins import alter_origins
+from odradek.broker.requests.checks.config_resources import (
+    alter_each,
+    altered,
+    authorize_alter_configs,
+    config_changes,
+    shown_values,
+)
+from odradek.broker.requests.checks.origins import alter_origins, origin_changes
 from odradek.broker.requests.holds.changes import once_configured
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation as AclOperation
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -34,6 +41,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
 )
 from odradek.network.protocol.origin_tags import TopicOrigins
 from odradek.network.protocol.replica_tags import carried, tags_of
+from odradek.reporting.audit import Change
 
 
 def _error_form(
@@ -44,7 +52,20 @@ def _error_form(
     return IncrementalAlterConfigsResponse(responses=answers)
 
 
-@api(ApiKey.INCREMENTAL_ALTER_CONFIGS, versions=(0, 1), error_form=_error_form)
+def _audit(call: Call[IncrementalAlterConfigsRequest], response: IncrementalAlterConfigsResponse) -> Iterator[Change]:
+    def details(resource: AlterConfigsResource, code: int) -> dict[str, object]:
+        found: dict[str, object] = {}
+        for kind, word in ((SET, "set"), (APPEND, "append"), (SUBTRACT, "subtract"), (DELETE, "delete")):
+            configs = [each for each in resource.configs if each.config_operation == kind]
+            values = shown_values(call, resource.resource_type, configs, code)
+            found[word] = (list(values) if kind == DELETE else values) or None
+        return found
+
+    yield from config_changes(call, response.responses, details)
+    yield from origin_changes(call, carried(response, TopicOrigins))
+
+
+@api(ApiKey.INCREMENTAL_ALTER_CONFIGS, versions=(0, 1), audit=Audit(_audit), error_form=_error_form)
 def handle(call: Call[IncrementalAlterConfigsRequest]) -> IncrementalAlterConfigsResponse | None:
     if not call.request.resources and (wanted := carried(call.request, TopicOrigins)) is not None:
         return IncrementalAlterConfigsResponse(unknown_tags=tags_of(alter_origins(call, wanted)))
@@ -73,10 +94,14 @@ def _alter(call: Call[IncrementalAlterConfigsRequest], resource: AlterConfigsRes
         expected = f"Expected {call.broker.broker_id}"
         admin.check_own_broker(name, "Node", f"Unexpected node id. {expected}, but received")
         require_cluster(call, AclOperation.ALTER_CONFIGS)
+        before = loggers.levels()
         _alter_loggers(operations, validate_only=validate_only)
-        return
-    authorize_alter_configs(call, resource.resource_type, name)
-    admin.alter(resource.resource_type, name, operations, validate_only=validate_only)
+        differs = loggers.levels() != before
+    else:
+        authorize_alter_configs(call, resource.resource_type, name)
+        differs = admin.alter(resource.resource_type, name, operations, validate_only=validate_only)
+    if not differs:
+        call.unchanged.add((resource.resource_type, name))
 
 
 def _alter_loggers(operations: list[Operation], *, validate_only: bool) -> None:

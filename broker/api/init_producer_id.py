@@ -9,23 +9,38 @@ epoch raised (KIP-360); 4 PRODUCER_FENCED in place of INVALID_PRODUCER_EPOCH; 5 
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
 
 from odradek.broker.coordinators.transactions.coordinator import ExpectedProducer, InitResult
 from odradek.broker.requests.checks.access import require
+from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.holds.transactions import ask_coordinator
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
+from odradek.network.protocol.replica_tags import is_tagged
+from odradek.reporting.audit import Change
 
 
 def _error_form(call: Call[InitProducerIdRequest], code: ErrorCode, message: str | None) -> InitProducerIdResponse:
     return InitProducerIdResponse(error_code=code, producer_epoch=-1)
 
 
-@api(ApiKey.INIT_PRODUCER_ID, versions=(0, 5), error_form=_error_form)
+def _audit(call: Call[InitProducerIdRequest], response: InitProducerIdResponse) -> Iterator[Change]:
+    # This code says that the abort has begun. The command then asks again, and gets the new epoch.
+    if response.error_code != ErrorCode.CONCURRENT_TRANSACTIONS:
+        yield change("fence", "transactional-id", call.request.transactional_id or "", response.error_code)
+
+
+@api(
+    ApiKey.INIT_PRODUCER_ID,
+    versions=(0, 5),
+    audit=Audit(_audit, lambda call: is_tagged(call.request)),
+    error_form=_error_form,
+)
 def handle(call: Call[InitProducerIdRequest]) -> None:
     request, broker = call.request, call.broker
     authorizer, connection = broker.authorizer, call.connection

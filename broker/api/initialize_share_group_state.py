@@ -9,6 +9,6 @@ from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.initialize_share_group_state import InitializeShareGroupStateRequest
 
 
-@api(ApiKey.INITIALIZE_SHARE_GROUP_STATE, versions=(0, 0), error_form=error_form(INITIALIZE), kafka4_from=0)
+@api(ApiKey.INITIALIZE_SHARE_GROUP_STATE, versions=(0, 0), audit=None, error_form=error_form(INITIALIZE), kafka4_from=0)
 def handle(call: Call[InitializeShareGroupStateRequest]) -> None:
     serve(INITIALIZE, call)

@@ -25,7 +25,7 @@ def _error_form(call: Call[JoinGroupRequest], code: ErrorCode, message: str | No
     return _response(call.version, JoinResult(code))
 
 
-@api(ApiKey.JOIN_GROUP, versions=(0, 9), error_form=_error_form)
+@api(ApiKey.JOIN_GROUP, versions=(0, 9), audit=None, error_form=_error_form)
 def handle(call: Call[JoinGroupRequest]) -> None:
     request, version = call.request, call.version
     require_static_members(call, request.group_instance_id)

@@ -34,7 +34,7 @@ def _error_form(call: Call[LeaderAndIsrRequest], code: ErrorCode, message: str |
     return leader_and_isr_error(call.request, call.version, code)
 
 
-@api(ApiKey.LEADER_AND_ISR, versions=(0, 7), error_form=_error_form)
+@api(ApiKey.LEADER_AND_ISR, versions=(0, 7), audit=None, error_form=_error_form)
 def handle(call: Call[LeaderAndIsrRequest]) -> LeaderAndIsrResponse:
     require_broker(call)
     request, broker = call.request, call.broker

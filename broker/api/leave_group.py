@@ -17,7 +17,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberResponse
 
 
-@api(ApiKey.LEAVE_GROUP, versions=(0, 5))
+@api(ApiKey.LEAVE_GROUP, versions=(0, 5), audit=None)
 def handle(call: Call[LeaveGroupRequest]) -> LeaveGroupResponse:
     request, version = call.request, call.version
     require_group(call, Operation.READ, request.group_id)

@@ -60,6 +60,7 @@ _NAMES_BY_TYPE: dict[int, Callable[[_Call], Iterable[str]]] = {
 @api(
     ApiKey.LIST_CLIENT_METRICS_RESOURCES,
     versions=(0, 1),
+    audit=None,
     enabled=is_enabled,
     needs_brokers=True,
     kafka4_from=1,

@@ -15,7 +15,7 @@ from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.list_groups import ListedGroup, ListGroupsRequest, ListGroupsResponse
 
 
-@api(ApiKey.LIST_GROUPS, versions=(0, 5))
+@api(ApiKey.LIST_GROUPS, versions=(0, 5), audit=None)
 def handle(call: Call[ListGroupsRequest]) -> ListGroupsResponse:
     request = call.request
     error, groups = call.broker.group_coordinator.admin.list_groups(request.states_filter, request.types_filter)

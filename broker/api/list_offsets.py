@@ -65,7 +65,7 @@ def _error_form(call: Call[ListOffsetsRequest], code: ErrorCode, message: str | 
     )
 
 
-@api(ApiKey.LIST_OFFSETS, versions=(0, 11), kafka4_from=10, error_form=_error_form)
+@api(ApiKey.LIST_OFFSETS, versions=(0, 11), audit=None, kafka4_from=10, error_form=_error_form)
 def handle(call: Call[ListOffsetsRequest]) -> ListOffsetsResponse | None:
     request = call.request
     if request.replica_id < 0 and _is_held(call):

@@ -9,7 +9,7 @@ from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
 
 
-@api(ApiKey.LIST_PARTITION_REASSIGNMENTS, versions=(0, 0))
+@api(ApiKey.LIST_PARTITION_REASSIGNMENTS, versions=(0, 0), audit=None)
 def handle(call: Call[ListPartitionReassignmentsRequest]) -> None:
     require_cluster(call, Operation.DESCRIBE)
     call.broker.controller.list_partition_reassignments(call.request, call.respond)

@@ -20,7 +20,7 @@ from odradek.network.protocol.messages.list_transactions import (
 _BY_NAME = {name: state for state, name in WIRE_NAMES.items()}
 
 
-@api(ApiKey.LIST_TRANSACTIONS, versions=(0, 2), kafka4_from=2)
+@api(ApiKey.LIST_TRANSACTIONS, versions=(0, 2), audit=None, kafka4_from=2)
 def handle(call: Call[ListTransactionsRequest]) -> ListTransactionsResponse:
     """Ids that pass all filters; unknown state names are handed back and match nothing."""
     request = call.request

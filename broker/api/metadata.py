@@ -25,7 +25,7 @@ from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import QUICK_BYTES
 from odradek.broker.requests.holds.topics import create_and_hold
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.registry import BY_HANDLER, Call, api
 from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType, authorized_operations
 from odradek.controller.topic_names import INTERNAL_TOPICS, topic_name_fault
 from odradek.log.topic_partition import TopicPartition
@@ -81,7 +81,15 @@ def _is_quick(broker: BrokerContext, request: Request) -> bool:
     return len(topics) <= _QUICK_TOPICS and not _creates_topics(broker, request.message)
 
 
-@api(ApiKey.METADATA, versions=(0, 13), kafka4_from=13, error_form=_error_form, needs_brokers=True, is_quick=_is_quick)
+@api(
+    ApiKey.METADATA,
+    versions=(0, 13),
+    audit=BY_HANDLER,
+    kafka4_from=13,
+    error_form=_error_form,
+    needs_brokers=True,
+    is_quick=_is_quick,
+)
 def handle(call: Call[MetadataRequest]) -> MetadataResponse | None:
     request, broker, version = call.request, call.broker, call.version
     snapshot = broker.metadata_cache.snapshot

@@ -21,6 +21,7 @@ from odradek.broker.requests.contract import TOO_COSTLY, Admission, Budget, LogW
 from odradek.broker.requests.failures import fail_request
 from odradek.broker.requests.holds.coordinators import load_of_groups
 from odradek.broker.requests.offset_commit.admission import TOPIC_IDS_VERSION, Commit, read
+from odradek.broker.requests.offset_commit.resets import RESETS
 from odradek.broker.requests.offset_commit.storing import Commits
 from odradek.broker.requests.quota_call import is_limited
 from odradek.broker.requests.read_ahead import Terms, has_more
@@ -61,7 +62,7 @@ def _error_form(call: Call[OffsetCommitRequest], code: ErrorCode, message: str |
     )
 
 
-@api(ApiKey.OFFSET_COMMIT, versions=(0, 10), kafka4_from=10, error_form=_error_form, is_grouped=True)
+@api(ApiKey.OFFSET_COMMIT, versions=(0, 10), audit=RESETS, kafka4_from=10, error_form=_error_form, is_grouped=True)
 def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Admission:
     owned, last = broker.group_coordinator.owned, broker.last_commits
     decisions = broker.last_commits = last.current() if last else Decisions(broker.metadata_cache, owned)

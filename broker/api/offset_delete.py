@@ -2,9 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from functools import partial
+
 from odradek.broker.coordinators.groups.offsets.commits import Results
-from odradek.broker.requests.checks.groups import by_topic, partition_error, require_group, topic_error
-from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.checks.audit import change
+from odradek.broker.requests.checks.groups import (
+    by_topic,
+    note_offsets,
+    partition_error,
+    partitions_of,
+    require_group,
+    topic_error,
+)
+from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
@@ -15,9 +26,19 @@ from odradek.network.protocol.messages.offset_delete import (
     OffsetDeleteResponsePartition,
     OffsetDeleteResponseTopic,
 )
+from odradek.reporting.audit import Change
 
 
-@api(ApiKey.OFFSET_DELETE, versions=(0, 0))
+def _audit(call: Call[OffsetDeleteRequest], response: OffsetDeleteResponse) -> Iterator[Change]:
+    deletion = partial(change, "delete-offset", "group", call.request.group_id)
+    if response.error_code not in (ErrorCode.NONE, ErrorCode.GROUP_ID_NOT_FOUND):
+        yield deletion(response.error_code)
+    for tp, each in partitions_of(response.topics):
+        if each.error_code or tp in call.found:
+            yield deletion(each.error_code, **tp._asdict(), previous=call.found.get(tp))
+
+
+@api(ApiKey.OFFSET_DELETE, versions=(0, 0), audit=Audit(_audit))
 def handle(call: Call[OffsetDeleteRequest]) -> OffsetDeleteResponse:
     request = call.request
     require_group(call, Operation.DELETE, request.group_id)
@@ -28,6 +49,7 @@ def handle(call: Call[OffsetDeleteRequest]) -> OffsetDeleteResponse:
             name = TopicPartition(topic.name, partition.partition_index)
             results[name] = denied if denied is not ErrorCode.NONE else partition_error(call, name)
     wanted = [partition for partition, error in results.items() if error is ErrorCode.NONE]
+    note_offsets(call, request.group_id, wanted)
     error, deleted = call.broker.group_coordinator.offsets.delete(request.group_id, wanted)
     if error is not ErrorCode.NONE:
         return OffsetDeleteResponse(error_code=error)

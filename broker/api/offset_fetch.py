@@ -52,7 +52,7 @@ def _error_form(call: Call[OffsetFetchRequest], code: ErrorCode, message: str | 
     return OffsetFetchResponse(topics=_topics(dict.fromkeys(_wanted(request) or (), failed)))
 
 
-@api(ApiKey.OFFSET_FETCH, versions=(0, 10), kafka4_from=10, error_form=_error_form)
+@api(ApiKey.OFFSET_FETCH, versions=(0, 10), audit=None, kafka4_from=10, error_form=_error_form)
 def handle(call: Call[OffsetFetchRequest]) -> OffsetFetchResponse:
     request, version = call.request, call.version
     if version >= 8:

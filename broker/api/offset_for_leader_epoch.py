@@ -40,7 +40,7 @@ def _error_form(
     )
 
 
-@api(ApiKey.OFFSET_FOR_LEADER_EPOCH, versions=(0, 4), error_form=_error_form)
+@api(ApiKey.OFFSET_FOR_LEADER_EPOCH, versions=(0, 4), audit=None, error_form=_error_form)
 def handle(call: Call[OffsetForLeaderEpochRequest]) -> OffsetForLeaderEpochResponse:
     authorizer, connection, partitions = call.broker.authorizer, call.connection, call.broker.replica_manager.partitions
     everything = authorizer.authorize(

@@ -69,7 +69,7 @@ def _error_form(call: Call[ProduceRequest], code: ErrorCode, message: str | None
     )
 
 
-@api(ApiKey.PRODUCE, versions=(0, 13), kafka4_from=12, error_form=_error_form, is_grouped=True)
+@api(ApiKey.PRODUCE, versions=(0, 13), audit=None, kafka4_from=12, error_form=_error_form, is_grouped=True)
 def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Admission:
     clock, replicas = broker.clock, broker.replica_manager
     last = broker.routes

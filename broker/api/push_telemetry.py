@@ -20,7 +20,7 @@ from odradek.network.protocol.uuids import ONE_UUID, ZERO_UUID
 _CODECS = frozenset(codec.value for codec in Codec)
 
 
-@api(ApiKey.PUSH_TELEMETRY, versions=(0, 0), enabled=is_enabled)
+@api(ApiKey.PUSH_TELEMETRY, versions=(0, 0), audit=None, enabled=is_enabled)
 def handle(call: Call[PushTelemetryRequest]) -> PushTelemetryResponse:
     telemetry, request = call.broker.telemetry, call.request
     assert telemetry is not None

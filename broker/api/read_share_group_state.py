@@ -9,6 +9,6 @@ from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.read_share_group_state import ReadShareGroupStateRequest
 
 
-@api(ApiKey.READ_SHARE_GROUP_STATE, versions=(0, 0), error_form=error_form(READ), kafka4_from=0)
+@api(ApiKey.READ_SHARE_GROUP_STATE, versions=(0, 0), audit=None, error_form=error_form(READ), kafka4_from=0)
 def handle(call: Call[ReadShareGroupStateRequest]) -> None:
     serve(READ, call)

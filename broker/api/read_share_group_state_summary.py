@@ -12,6 +12,8 @@ from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.read_share_group_state_summary import ReadShareGroupStateSummaryRequest
 
 
-@api(ApiKey.READ_SHARE_GROUP_STATE_SUMMARY, versions=(0, 1), error_form=error_form(SUMMARIZE), kafka4_from=0)
+@api(
+    ApiKey.READ_SHARE_GROUP_STATE_SUMMARY, versions=(0, 1), audit=None, error_form=error_form(SUMMARIZE), kafka4_from=0
+)
 def handle(call: Call[ReadShareGroupStateSummaryRequest]) -> None:
     serve(SUMMARIZE, call)

@@ -7,7 +7,13 @@ Versions: 1 a throttled client waits by itself (KIP-219); 2 flexible.
 
 from __future__ import annotations
 
-from odradek.broker.requests.checks.token_callers import caller_of, require_proof, require_tokens
+from odradek.broker.requests.checks.token_callers import (
+    caller_of,
+    note_token,
+    require_proof,
+    require_tokens,
+    token_audit,
+)
 from odradek.broker.requests.registry import Call, api
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
@@ -23,9 +29,10 @@ def _error_form(
     return RenewDelegationTokenResponse(error_code=code, expiry_timestamp_ms=-1)
 
 
-@api(ApiKey.RENEW_DELEGATION_TOKEN, versions=(0, 2), error_form=_error_form)
+@api(ApiKey.RENEW_DELEGATION_TOKEN, versions=(0, 2), audit=token_audit("renew"), error_form=_error_form)
 def handle(call: Call[RenewDelegationTokenRequest]) -> RenewDelegationTokenResponse:
     require_proof(call)
     request, tokens = call.request, require_tokens(call)
+    note_token(call, tokens)
     expires_ms = tokens.renew(caller_of(call), bytes(request.hmac), request.renew_period_ms)
     return RenewDelegationTokenResponse(expiry_timestamp_ms=expires_ms)

@@ -13,7 +13,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse
 
 
-@api(ApiKey.SASL_AUTHENTICATE, versions=(0, 2))
+@api(ApiKey.SASL_AUTHENTICATE, versions=(0, 2), audit=None)
 def handle(call: Call[SaslAuthenticateRequest]) -> SaslAuthenticateResponse:
     return SaslAuthenticateResponse(
         error_code=ErrorCode.ILLEGAL_SASL_STATE,

@@ -14,6 +14,6 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 
 
-@api(ApiKey.SASL_HANDSHAKE, versions=(0, 1))
+@api(ApiKey.SASL_HANDSHAKE, versions=(0, 1), audit=None)
 def handle(call: Call[SaslHandshakeRequest]) -> SaslHandshakeResponse:
     return SaslHandshakeResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE)

@@ -32,7 +32,7 @@ from odradek.network.protocol.messages.share_acknowledge import (
 )
 
 
-@api(ApiKey.SHARE_ACKNOWLEDGE, versions=(1, 2), is_grouped=True)
+@api(ApiKey.SHARE_ACKNOWLEDGE, versions=(1, 2), audit=None, is_grouped=True)
 @sharing_writes
 def handle(call: Call[ShareAcknowledgeRequest]) -> None:
     group_id, member_id = require_member(call)

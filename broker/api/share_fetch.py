@@ -43,7 +43,7 @@ _NO_ERROR: Final = (0, None)
 _NO_LEADER: Final = (-1, -1)
 
 
-@api(ApiKey.SHARE_FETCH, versions=(1, 2), is_grouped=True)
+@api(ApiKey.SHARE_FETCH, versions=(1, 2), audit=None, is_grouped=True)
 @sharing_writes
 def handle(call: Call[ShareFetchRequest]) -> None:
     group_id, member_id = require_member(call)

@@ -32,7 +32,7 @@ def _error_form(
     return ShareGroupDescribeResponse(groups=groups)
 
 
-@api(ApiKey.SHARE_GROUP_DESCRIBE, versions=(1, 1), error_form=_error_form)
+@api(ApiKey.SHARE_GROUP_DESCRIBE, versions=(1, 1), audit=None, error_form=_error_form)
 def handle(call: Call[ShareGroupDescribeRequest]) -> ShareGroupDescribeResponse:
     require_kafka4(call, "Share groups")
     groups = []

@@ -23,7 +23,7 @@ from odradek.network.protocol.messages.share_group_heartbeat import (
 )
 
 
-@api(ApiKey.SHARE_GROUP_HEARTBEAT, versions=(1, 1))
+@api(ApiKey.SHARE_GROUP_HEARTBEAT, versions=(1, 1), audit=None)
 def handle(call: Call[ShareGroupHeartbeatRequest]) -> None:
     require_kafka4(call, "Share groups")
     request = call.request

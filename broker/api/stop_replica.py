@@ -15,7 +15,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.stop_replica import StopReplicaRequest, StopReplicaResponse
 
 
-@api(ApiKey.STOP_REPLICA, versions=(0, 4))
+@api(ApiKey.STOP_REPLICA, versions=(0, 4), audit=None)
 def handle(call: Call[StopReplicaRequest]) -> StopReplicaResponse:
     require_broker(call)
     broker = call.broker

@@ -18,7 +18,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 
 
-@api(ApiKey.SYNC_GROUP, versions=(0, 5))
+@api(ApiKey.SYNC_GROUP, versions=(0, 5), audit=None)
 def handle(call: Call[SyncGroupRequest]) -> None:
     request = call.request
     require_static_members(call, request.group_instance_id)

@@ -45,7 +45,7 @@ def _error_form(call: Call[TxnOffsetCommitRequest], code: ErrorCode, message: st
     return _response(call, {}, code)
 
 
-@api(ApiKey.TXN_OFFSET_COMMIT, versions=(0, 6), kafka4_from=5, error_form=_error_form)
+@api(ApiKey.TXN_OFFSET_COMMIT, versions=(0, 6), audit=None, kafka4_from=5, error_form=_error_form)
 def handle(call: Call[TxnOffsetCommitRequest]) -> None:
     request = call.request
     require(call, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, request.transactional_id)

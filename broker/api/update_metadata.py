@@ -28,7 +28,7 @@ from odradek.network.protocol.messages.update_metadata import UpdateMetadataRequ
 from odradek.network.protocol.replica_tags import LogsWanted, carried, is_tagged, tags_of
 
 
-@api(ApiKey.UPDATE_METADATA, versions=(0, 8))
+@api(ApiKey.UPDATE_METADATA, versions=(0, 8), audit=None)
 def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
     require_broker(call)
     request, broker = call.request, call.broker

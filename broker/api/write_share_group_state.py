@@ -12,6 +12,6 @@ from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.write_share_group_state import WriteShareGroupStateRequest
 
 
-@api(ApiKey.WRITE_SHARE_GROUP_STATE, versions=(0, 1), error_form=error_form(WRITE), kafka4_from=0)
+@api(ApiKey.WRITE_SHARE_GROUP_STATE, versions=(0, 1), audit=None, error_form=error_form(WRITE), kafka4_from=0)
 def handle(call: Call[WriteShareGroupStateRequest]) -> None:
     serve(WRITE, call)

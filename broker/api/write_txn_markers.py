@@ -9,19 +9,21 @@ Versions: 1 flexible; 2 the transaction version, so that a late marker cannot en
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 
 from odradek.broker.coordinators.coordinator_log import ALL_REPLICAS
 from odradek.broker.coordinators.groups.share.gather import gather
 from odradek.broker.replication.leader_appender import Place
 from odradek.broker.replication.results import AppendResult, Write
+from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.cluster_action import require_cluster_action
-from odradek.broker.requests.checks.groups import may
+from odradek.broker.requests.checks.groups import may, partitions_of
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import QUICK_TRANSACTION_BYTES
-from odradek.broker.requests.registry import Call, api, at_most
+from odradek.broker.requests.registry import Audit, Call, api, at_most
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.broker.security.broker_clients import is_broker
 from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
@@ -36,6 +38,7 @@ from odradek.network.protocol.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
+from odradek.reporting.audit import Change
 
 Errors = dict[TopicPartition, ErrorCode]
 Finish = Callable[[Errors], None]
@@ -48,9 +51,23 @@ def error_form(call: Call[WriteTxnMarkersRequest], code: ErrorCode, message: str
     )
 
 
+def _is_from_operator(call: Call[WriteTxnMarkersRequest]) -> bool:
+    return not is_broker(call.broker.config, call.broker.authorizer, call.connection, call.header.client_id)
+
+
+def _audit(call: Call[WriteTxnMarkersRequest], response: WriteTxnMarkersResponse) -> Iterator[Change]:
+    codes = {(it.producer_id, tp): each.error_code for it in response.markers for tp, each in partitions_of(it.topics)}
+    for marker in call.request.markers:
+        action = "commit-transaction" if marker.transaction_result else "abort-transaction"
+        for tp in _partitions(marker):
+            code = codes[marker.producer_id, tp]
+            yield change(action, "topic", tp.topic, code, partition=tp.partition, producer_id=marker.producer_id)
+
+
 @api(
     ApiKey.WRITE_TXN_MARKERS,
     versions=(0, 2),
+    audit=Audit(_audit, _is_from_operator),
     kafka4_from=2,
     error_form=error_form,
     is_quick=at_most(QUICK_TRANSACTION_BYTES),

@@ -15,6 +15,7 @@ from odradek.broker.monitoring.logging import log4j
 from odradek.broker.monitoring.logging.files import FileSettings, LogFiles
 from odradek.broker.monitoring.logging.formats import formatter
 from odradek.broker.monitoring.logging.request_log import REQUEST_LOGGER
+from odradek.reporting.audit import keep_audit_on
 
 logger = logging.getLogger("broker.assembly.logging")
 
@@ -35,6 +36,7 @@ def start_logging(config: KafkaConfig, config_file: Path | None, level: str | No
     logging.getLogger().setLevel(DEFAULT_LEVEL)
     for name in _QUIET:
         logging.getLogger(name).setLevel(logging.WARNING)
+    keep_audit_on()
     unknown = log4j.apply(levels)
     if level is not None:
         logging.getLogger().setLevel(level)

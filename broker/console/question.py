@@ -8,6 +8,7 @@ from typing import Any
 
 from odradek.broker.console.access import Problem
 from odradek.network.inputs.json_text import parse_json
+from odradek.reporting.audit import Actor
 
 MAX_TEXT = 1_024
 
@@ -20,6 +21,8 @@ class Question:
 
     def __init__(self, values: Mapping[str, Any]) -> None:
         self._values = values
+        self.asker: Actor | None = None
+        """Who has posted it, for the audit log."""
 
     @classmethod
     def of_body(cls, body: bytes) -> Question:

@@ -14,14 +14,18 @@ from importlib.resources.abc import Traversable
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.access import SAFE_HEADERS, Doorkeeper, Problem, check_post, is_https
+from odradek.broker.console.clients import CLIENT_ID
 from odradek.broker.console.question import Question
 from odradek.broker.console.sessions import Failures, Session, Sessions, cookie_name, cookie_of, set_cookie
 from odradek.broker.console.words import problem_of
 from odradek.broker.monitoring.http.messages import JSON, HttpRequest, HttpResponse, text_response
 from odradek.client.errors import CommandError
+from odradek.network.client.cluster_client import acting_for
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ProtocolError
+from odradek.network.server.connections.connection_info import ANONYMOUS
 from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed
+from odradek.reporting.audit import Actor, forwarded_for
 
 if TYPE_CHECKING:
     from odradek.broker.console.calls import Calls
@@ -161,7 +165,8 @@ class Console:
         """JSON of what a reader says. Raises `Problem` for what goes wrong on the way."""
 
         def call() -> bytes:
-            return json.dumps(reader(session.client, question), separators=(",", ":")).encode()
+            with acting_for(question.asker.forwarded_for if question.asker else ""):
+                return json.dumps(reader(session.client, question), separators=(",", ":")).encode()
 
         try:
             return await self._calls.run(call)
@@ -199,6 +204,9 @@ class Console:
                 raise Problem(HTTPStatus.METHOD_NOT_ALLOWED, "method", "This endpoint requires POST.")
             session, question = self.session_of(request), Question.of_body(request.body)
             check_post(request, session.token)
+            principal = ANONYMOUS if session.user is None else f"User:{session.user}"
+            browser = forwarded_for(request.headers.get("x-forwarded-for", ""), request.peer)
+            question.asker = Actor(principal, request.peer, CLIENT_ID, browser)
         else:
             raise Problem(HTTPStatus.NOT_FOUND, "path", "There is no such API endpoint.")
         return HttpResponse(HTTPStatus.OK, JSON, await self.ask(session, reader, question), SAFE_HEADERS)

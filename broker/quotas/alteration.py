@@ -39,10 +39,10 @@ class Writer(Protocol):
 
 def alter(
     zk: Configs, writer: Writer, entity: Sequence[EntityData], changes: Sequence[OpData], *, validate_only: bool
-) -> None:
-    """Change the quotas of one entity. Waits for ZooKeeper. Raises `ApiError`."""
+) -> bool:
+    """Change the quotas of one entity, and return whether they differ. Waits for ZooKeeper. Raises `ApiError`."""
     path, keys = _entity(entity)
-    config = zk.config(path)
+    config = dict(before := zk.config(path))
     for change in changes:
         kind = keys.get(change.key)
         if kind is None:
@@ -55,6 +55,7 @@ def alter(
         if float(config.get("connection_creation_rate", 0)) < 0:
             raise ApiError(ErrorCode.UNKNOWN_SERVER_ERROR)
         writer.change_configs(path, config)
+    return config != before
 
 
 def _entity(entity: Sequence[EntityData]) -> tuple[str, Mapping[str, str]]:

@@ -58,6 +58,7 @@ if TYPE_CHECKING:
     from odradek.log.topic_partition import TopicPartition
     from odradek.network.protocol.machine_tags import Machine
     from odradek.platform.chance import Chance
+    from odradek.reporting.audit import AuditLog
     from odradek.timer.clock import Clock
     from odradek.timer.news import News
 
@@ -84,6 +85,7 @@ class BrokerContext:
     clock: Clock
     client_faults: News
     """What is wrong with clients, which ask again and again: for the log."""
+    audit: AuditLog
     loopback_hint: LoopbackHint
     chance: Chance
     metrics: MetricsRegistry

@@ -17,6 +17,7 @@ from functools import partial
 from typing import Any
 
 from odradek.broker.config.kafka4 import NEEDS_KAFKA4
+from odradek.broker.requests.checks.audit import watch
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import LOOP, POOL, TOO_COSTLY, Budget
 from odradek.broker.requests.failures import TOO_MANY_ENTRIES, fail_call, park_or_fail, refuse, refuse_malformed
@@ -150,6 +151,8 @@ class Dispatcher:
 
     def _serve(self, call: Call[Any], handler: ApiHandler) -> None:
         try:
+            if handler.audit is not None:
+                watch(call, handler)
             if (response := handler.handle(call)) is not None:
                 call.respond(response)
         except Exception as error:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from odradek.broker.cluster.zookeeper_errors import client_error_of
+from odradek.broker.requests.checks.audit import watch
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import POOL
 from odradek.broker.requests.quota_call import QuotaCall
@@ -46,6 +47,8 @@ def fail_call(call: Call[Any], error: BaseException, handler: ApiHandler | None 
         logger.error("%s v%d from %s failed", handler.name, call.version, call.connection.id, exc_info=unforeseen)
     if call.answered:
         return
+    if call.on_end is None:  # it has failed in a group, or before its handler
+        watch(call, handler)
     try:
         response = handler.error_form(call, code, message)
     except Exception:

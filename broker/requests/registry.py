@@ -1,21 +1,24 @@
 """The table of APIs that this broker serves, and the `Call` a handler gets.
 
-A handler module declares itself with `@api(ApiKey.FETCH, versions=(0, 17))`; importing the module is what registers
-it. ApiVersions advertises exactly the rows of this table, so an API that nobody has built is never offered.
+A handler module declares itself with `@api(ApiKey.FETCH, versions=(0, 17), audit=None)`; importing the module is what
+registers it. ApiVersions advertises exactly the rows of this table, so an API that nobody has built is never offered.
 
 A handler either returns its response, or returns `None`, keeps the `Call` and answers later, from any thread, with
 exactly one of `call.respond(...)`, `call.close_connection()`. Errors are raised: `ApiError`, or a log error that
 names a Kafka error code. The dispatcher turns them into the API's own error form (`error_form`). For the few requests
 that Kafka closes the connection on instead, a handler raises `RefusedError`.
 
+Every API declares its `audit`: None if it changes nothing that an operator would ask about, an `Audit` that describes
+its changes, or `BY_HANDLER` if they are side effects that the response does not show.
+
 The handler of an API that `is_grouped` takes a list of requests instead: see `contract.py`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Generic, Literal, NamedTuple, TypeVar
 
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ErrorCode
@@ -27,6 +30,7 @@ if TYPE_CHECKING:
     from odradek.network.protocol.header import RequestHeader
     from odradek.network.server.connections.connection_info import ConnectionInfo
     from odradek.network.server.requests.request import Request
+    from odradek.reporting.audit import Change
 
 RequestT = TypeVar("RequestT")
 HandlerT = TypeVar("HandlerT", bound="Handler | GroupHandler")
@@ -42,6 +46,18 @@ Condition = Callable[["KafkaConfig"], bool]
 """Whether a broker with these settings serves an API at all."""
 
 
+class Audit(NamedTuple):
+    """What the audit log says about the requests of an API."""
+
+    describe: Callable[[Call[Any], Any], Iterable[Change]]
+    """The changes of a call, given its response, which may be the error form. It leaves out what had no effect."""
+    applies: Callable[[Call[Any]], bool] = lambda call: True
+
+
+BY_HANDLER: Final = "by handler"
+Audited = Audit | Literal["by handler"] | None
+
+
 class RefusedError(Exception):
     """The request gets no answer: the connection is closed, and the log says why in these words."""
 
@@ -49,7 +65,10 @@ class RefusedError(Exception):
 class Call(Generic[RequestT]):
     """One request being answered: the decoded message, who sent it, and the broker it was sent to."""
 
-    __slots__ = ("_answered", "_raw", "broker", "connection", "header", "request", "throttle_time_ms")
+    __slots__ = (
+        "_answered", "_raw", "broker", "connection", "found", "header", "on_end", "request", "throttle_time_ms",
+        "unchanged",
+    )  # fmt: skip
 
     def __init__(self, raw: Request, request: RequestT, broker: BrokerContext) -> None:
         self._raw = raw
@@ -59,6 +78,12 @@ class Call(Generic[RequestT]):
         self.connection: ConnectionInfo = raw.connection
         self.broker: BrokerContext = broker
         self.throttle_time_ms = 0
+        self.on_end: Callable[[Any | None], None] | None = None
+        """Gets the response before it is sent, or None if there is none."""
+        self.unchanged: set[Hashable] = set()
+        """For the audit: the objects that the handler has found to be as the request wants them."""
+        self.found: dict[Any, Any] = {}
+        """For the audit: what else the handler has found that the response does not tell."""
 
     # What a call has to do with quotas; `QuotaCall` is what this is not.
     has_quotas = False
@@ -109,6 +134,8 @@ class Call(Generic[RequestT]):
         if self._answered:
             raise AssertionError(f"{self.header} already has a response")
         self._answered = True
+        if self.on_end is not None:
+            self.on_end(response)
         self._raw.respond(response)
 
     def close_connection(self, unsent: Any | None = None) -> None:
@@ -116,6 +143,8 @@ class Call(Generic[RequestT]):
         if self._answered:
             raise AssertionError(f"{self.header} already has a response")
         self._answered = True
+        if self.on_end is not None:
+            self.on_end(unsent)
         self._raw.close_connection(unsent)
 
     def pause(self, pause_ms: int) -> None:
@@ -140,6 +169,7 @@ class ApiHandler:
     handle: Callable[..., Any]
     """A `GroupHandler` if the API `is_grouped`, and otherwise a `Handler`."""
     error_form: ErrorForm
+    audit: Audited
     limit: VersionLimit | None = None
     enabled: Condition | None = None
     needs_brokers: bool = False
@@ -160,6 +190,7 @@ def api(
     key: ApiKey,
     versions: tuple[int, int],
     *,
+    audit: Audited,
     error_form: ErrorForm | None = None,
     limit: VersionLimit | None = None,
     enabled: Condition | None = None,
@@ -188,8 +219,8 @@ def api(
             )
         form = error_form or _top_level_error
         HANDLERS[int(key)] = ApiHandler(
-            int(key), spec.name, versions[0], versions[1], handle, form, limit, enabled, needs_brokers, kafka4_from,
-            enabled_by_kafka4, is_grouped, is_quick,
+            int(key), spec.name, versions[0], versions[1], handle, form, audit, limit, enabled, needs_brokers,
+            kafka4_from, enabled_by_kafka4, is_grouped, is_quick,
         )  # fmt: skip
         return handle
 

@@ -228,7 +228,7 @@ class TokenManager:
         if period_ms >= 0:
             return self._move(caller, mac, period_ms)
         with self._changing:
-            token_id = self._of(caller, mac).token.token_id
+            token_id = self._of(caller, mac).token_id
             self._zk.delete_token(token_id)
             self._forget(token_id)
         return self._clock.wall_ms()
@@ -236,6 +236,10 @@ class TokenManager:
     def tokens(self, admits: Callable[[Token], bool]) -> list[tuple[Token, bytes]]:
         """Return the tokens that `admits` accepts, with their HMACs."""
         return [(known.token, known.hmac) for known in list(self._known.values()) if admits(known.token)]
+
+    def with_hmac(self, mac: bytes) -> Token | None:
+        """The token that has this HMAC, if any."""
+        return next((each.token for each in list(self._known.values()) if same_secret(each.hmac, mac)), None)
 
     def login(self, mechanism: str, token_id: str) -> TokenCredential | None:
         """What a login with a token is checked against; None for one that is not there or has expired."""
@@ -282,7 +286,7 @@ class TokenManager:
         made again (Kafka 3.9.1 would), and one that has ended does not live on.
         """
         with self._changing:
-            token_id = self._of(caller, mac).token.token_id
+            token_id = self._of(caller, mac).token_id
             for _ in range(_ATTEMPTS):
                 found = self._read(token_id)
                 if found is None:
@@ -306,13 +310,12 @@ class TokenManager:
         self._remember(token)
         return token, found[1]
 
-    def _of(self, caller: Principal, mac: bytes) -> _Known:
-        known = next((each for each in self._known.values() if same_secret(each.hmac, mac)), None)
-        if known is None:
+    def _of(self, caller: Principal, mac: bytes) -> Token:
+        if (token := self.with_hmac(mac)) is None:
             raise ApiError(ErrorCode.DELEGATION_TOKEN_NOT_FOUND)
-        if not known.token.belongs_to(caller):
+        if not token.belongs_to(caller):
             raise ApiError(ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH)
-        return known
+        return token
 
     def _remember(self, token: Token) -> _Known:
         before = self._known.get(token.token_id)

@@ -87,6 +87,7 @@ from odradek.network.server.socket_server import SocketServer
 from odradek.platform import IS_WINDOWS
 from odradek.platform.chance import Chance, SystemChance
 from odradek.platform.page_cache import reports_evictions
+from odradek.reporting.audit import AuditLog
 from odradek.timer.clock import Clock, SystemClock
 from odradek.timer.news import News
 from odradek.timer.scheduler import BackgroundScheduler
@@ -212,6 +213,7 @@ class BrokerServer:
         watch_isolation(context, self.session, self.socket_server, self.health, started)
         self.socket_server.start()
         started.add("membership", self._departure.start_timer)
+        started.add("audit log", context.audit.close)
         started.add("socket server", self.socket_server.shutdown)
         started.add("drains", self.replica_manager.drains.close)
         of_zookeeper = self.watchdog.progress
@@ -237,6 +239,7 @@ class BrokerServer:
         context.client_faults, context.loopback_hint = News(self.clock), LoopbackHint(config)
         context.workers = Workers(self.metrics, after_step=context.action_queue.run)
         context.telemetry = make_telemetry(context)
+        context.audit = AuditLog(self.clock.monotonic_ms)
 
     def _start_http(self) -> None:
         self.health.add("broker state", lambda: None if self.state is BrokerState.RUNNING else self.state.name.lower())

@@ -8,8 +8,10 @@ broker turns out to be the wrong one. It stops waiting for a silent broker when 
 from __future__ import annotations
 
 import contextlib
+import copy
 import threading
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.network.client.any_broker import AnyBroker
@@ -19,6 +21,7 @@ from odradek.network.client.connection_pool import ConnectionPool, Spares, Versi
 from odradek.network.client.long_waits import LongWaits
 from odradek.network.client.lookout import Lookout
 from odradek.network.protocol.api import API, ApiKey
+from odradek.network.protocol.audit_tags import FORWARDED_TAG
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
@@ -86,6 +89,17 @@ _REPEATABLE = frozenset(
 _LEAST_LOOKUP_MS = 3_000
 _FAILOVER_TIMEOUTS = 4
 _ONE_KEY = 3  # the last version of FindCoordinator that asks for a single key
+_FORWARDED_FOR = ContextVar("forwarded for", default="")
+
+
+@contextlib.contextmanager
+def acting_for(addresses: str) -> Iterator[None]:
+    """Name these addresses in the requests that this thread sends meanwhile, for the brokers' audit logs."""
+    token = _FORWARDED_FOR.set(addresses)
+    try:
+        yield
+    finally:
+        _FORWARDED_FOR.reset(token)
 
 
 class ClusterUnavailable(ConnectionFailed):
@@ -437,6 +451,9 @@ class ClusterClient:
         A broker that hangs leaves no time to `refresh`. `forget` then runs under the lock, so that the next call looks
         for its successor.
         """
+        if addresses := _FORWARDED_FOR.get():
+            message = copy.copy(message)
+            message.unknown_tags = {**(message.unknown_tags or {}), FORWARDED_TAG: addresses.encode(errors="replace")}
         total_ms = self._default_timeout_ms() if timeout_ms is None else timeout_ms
         deadline = self._deadline(total_ms)
         is_limited = self._api_timeout_ms is not None and message.API_KEY in _REPEATABLE

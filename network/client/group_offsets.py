@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
+from odradek.network.protocol.audit_tags import BY_OPERATOR
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequest,
@@ -76,8 +77,13 @@ def commit_offsets(
     offsets: Mapping[Place, tuple[int, str]],
     timeout_ms: int | None = None,
     member: Membership = NO_MEMBER,
+    *,
+    is_reset: bool = False,
 ) -> dict[Place, ErrorCode]:
-    """Commit offsets, each with a text beside it; how each partition was answered. Raises ApiError and OSError."""
+    """Commit offsets, each with a text beside it; how each partition was answered. Raises ApiError and OSError.
+
+    A commit that `is_reset` is marked for the audit log.
+    """
     topics = [
         OffsetCommitRequestTopic(
             name=topic,
@@ -95,6 +101,7 @@ def commit_offsets(
     request = OffsetCommitRequest(
         group_id=group, generation_id_or_member_epoch=member.generation, member_id=member.member_id, topics=topics
     )
+    request.unknown_tags = BY_OPERATOR if is_reset else None
     answer = client.call_coordinator(group, GROUP_COORDINATOR, request, timeout_ms)
     return {
         (topic.name, each.partition_index): ErrorCode.of(each.error_code)

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, ClusterClient
+from odradek.network.protocol.audit_tags import BY_OPERATOR
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
@@ -61,7 +62,17 @@ class TransactionFencedError(TransactionError):
 class Transaction:
     """``begin``, ``enlist`` partitions before anything is sent to them, `commit_offsets`, `end`. Not thread-safe."""
 
-    def __init__(self, client: ClusterClient, clock: Clock, transactional_id: str, max_block_ms: int) -> None:
+    def __init__(
+        self,
+        client: ClusterClient,
+        clock: Clock,
+        transactional_id: str,
+        max_block_ms: int,
+        *,
+        by_operator: bool = False,
+    ) -> None:
+        """`by_operator` marks `begin` for the audit log, as a way to abort another producer's transaction."""
+        self._tags = BY_OPERATOR if by_operator else None
         self.transactional_id = transactional_id
         self.producer_id, self.producer_epoch = -1, -1
         self._client = client
@@ -78,6 +89,7 @@ class Transaction:
         request = InitProducerIdRequest(
             transactional_id=self.transactional_id, transaction_timeout_ms=timeout_ms, producer_id=-1, producer_epoch=-1
         )
+        request.unknown_tags = self._tags
         answer = self._ask(request, lambda found: {found.error_code})
         self.resume(answer.producer_id, answer.producer_epoch)
 

@@ -56,6 +56,8 @@ class Operation(IntEnum):
 class Caller:
     """The caller of a registry without login, who may do everything."""
 
+    principal = "User:ANONYMOUS"
+
     async def allowed(self, operation: Operation, subjects: Iterable[str]) -> set[str]:
         """Those of the subjects on which the caller has the permission."""
         return set(subjects)
@@ -71,6 +73,7 @@ class _User(Caller):
     def __init__(self, logins: Logins, credentials: tuple[str, str, str], cluster_operations: int) -> None:
         self._logins = logins
         self._credentials = credentials
+        self.principal = f"User:{credentials[1]}"
         self._cluster_operations = cluster_operations
         self._topics: dict[str, int] = {}
 

@@ -29,6 +29,7 @@ from odradek.registry.rest.web import Front, without_requests
 from odradek.registry.rest.writes import Writes
 from odradek.registry.store import Store
 from odradek.registry.topic import SchemasTopic
+from odradek.reporting.audit import AuditLog
 
 logger = logging.getLogger("registry.server")
 
@@ -101,7 +102,9 @@ async def _serve(
             logins = Logins(settings.connect_as_user, settings.mechanisms, client.clock, executor)
         comparisons = Comparisons(state, pool)
         api = Api(state, comparisons, Writes(store, peers, chance))
-        front = Front(api, store, logins, Metrics(store, comparisons), settings.hosts)
+        front = Front(
+            api, store, logins, Metrics(store, comparisons), settings.hosts, AuditLog(client.clock.monotonic_ms)
+        )
 
         logging.getLogger("aiohttp.server").addFilter(without_requests)
         handle = front.handle if settings.wrap is None else settings.wrap(front.handle)

@@ -43,6 +43,8 @@ class Change(NamedTuple):
     response: Any
     highest_ids: dict[str, int] | None = None
     """By context, if the records raise one."""
+    is_repeated: bool = False
+    """Whether the records only say again what is stored."""
 
 
 def config_of(state: State, scope: str) -> Json:
@@ -109,7 +111,11 @@ def set_config(state: State, scope: str, request: Json) -> Change:
         check_subject(qualified(context_of(scope), given["alias"]))
     check_writable(state, scope)
     stored = state.configs.get(scope, {}) | {LEVEL if name == "compatibility" else name: v for name, v in given.items()}
-    return Change([record(Key(CONFIG, scope), _with_subject(scope, stored))], given)
+    return Change(
+        [record(Key(CONFIG, scope), _with_subject(scope, stored))],
+        given,
+        is_repeated=stored == state.configs.get(scope),
+    )
 
 
 def delete_config(state: State, scope: str) -> Change:
@@ -126,7 +132,8 @@ def set_mode(state: State, scope: str, request: Json, *, force: bool) -> Change:
         covered = state.within(scope) if scope else state.subjects
         if any(state.versions(each) for each in covered):
             raise RestError(Code.NOT_PERMITTED, f"{_named(scope)} already has schemas, so IMPORT needs force=true")
-    return Change([record(Key(MODE, scope), _with_subject(scope, {"mode": mode}))], {"mode": mode})
+    records = [record(Key(MODE, scope), _with_subject(scope, {"mode": mode}))]
+    return Change(records, {"mode": mode}, is_repeated=mode == state.modes.get(scope))
 
 
 def delete_mode(state: State, scope: str, *, recursive: bool) -> Change:

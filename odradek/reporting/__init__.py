@@ -1,1 +1,1 @@
-"""What every layer reports with: the interfaces of metrics, and counts in messages."""
+"""What every layer reports with: the interfaces of metrics, the audit log, and counts in messages."""

@@ -6,6 +6,7 @@ import contextlib
 import json
 import os
 import pty
+import re
 import signal
 import socket
 import subprocess
@@ -205,6 +206,8 @@ def test_faults_are_added_listed_and_cleared() -> None:
     assert [(each["id"], each["hits"]) for each in run("dev", "faults", "list", "--json").json] == [(1, 1)]
     assert run("dev", "faults", "clear", "2").code == 1
     assert run("dev", "faults", "clear").out == "Removed 1 fault.\n"
+    audited = re.findall(r"principal=Local:owner .* action=(\w+) resource=fault name=.Produce", run("dev", "logs").out)
+    assert audited == ["add", "remove"]
     assert run("produce", "orders", stdin=b"a\n").code == 0
 
 

@@ -22,6 +22,7 @@ from odradek.registry.rest.metrics import Metrics
 from odradek.registry.rest.web import Front
 from odradek.registry.rest.writes import Writes
 from odradek.registry.state import State
+from odradek.reporting.audit import AuditLog
 from tests.support.registry import Reply, Rest, avro
 
 
@@ -89,7 +90,9 @@ class InProcess(Rest):
         state = self.store.state
         comparisons = Comparisons(state, Pool())
         api = Api(state, comparisons, Writes(self.store, None, None))
-        front = Front(api, self.store, self.user, Metrics(self.store, comparisons), ["registry.example"])
+        front = Front(
+            api, self.store, self.user, Metrics(self.store, comparisons), ["registry.example"], AuditLog(lambda: 0)
+        )
         self._client = self._run(self._started(front))
 
     async def _started(self, front):

@@ -9,6 +9,7 @@ import logging
 from collections.abc import Sequence
 
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.reporting.audit import AUDIT_LOGGER
 
 ROOT = "root"
 OFF = "OFF"
@@ -30,6 +31,8 @@ KAFKA_LOGGERS: dict[str, tuple[str, ...]] = {
         "controller.state_machines",
     ),
     "kafka.authorizer.logger": ("kafka.authorizer.logger",),
+    # Odradek's own, so that a log4j.properties can name it too.
+    AUDIT_LOGGER: (AUDIT_LOGGER,),
     # Classes that operators turn up when something is wrong.
     "kafka.controller.KafkaController": ("controller",),
     "kafka.controller.ZkPartitionStateMachine": (

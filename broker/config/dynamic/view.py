@@ -129,7 +129,7 @@ class ConfigView:
             (Source.STATIC, config.originals),
         ]
 
-    def _is_sensitive(self, name: str) -> bool:
+    def is_sensitive(self, name: str) -> bool:
         """Whether a key's value is hidden: a password, or a URL from a config provider, which may hold a token."""
         is_provided = has_placeholder(self._config.unresolved.get(name, ""))
         return BROKER_KEYS[name].sensitive or (is_provided and name.endswith(".url"))
@@ -140,7 +140,7 @@ class ConfigView:
     def _broker_entry(self, key: ConfigKey, value: Any) -> ConfigEntry:
         synonyms = list(self._synonyms(key.name))
         source = synonyms[0].source if synonyms else Source.DEFAULT
-        sensitive = self._is_sensitive(key.name)
+        sensitive = self.is_sensitive(key.name)
         text = None if value is None or sensitive else to_text(value, key.type)
         if key.mode is UpdateMode.DYNAMIC_ONLY:
             text = synonyms[0].value  # Kafka does not know its type here
@@ -175,7 +175,7 @@ class ConfigView:
                     continue
                 started = started or member == name
                 if started:
-                    yield Synonym(member, None if self._is_sensitive(member) else value, source)
+                    yield Synonym(member, None if self.is_sensitive(member) else value, source)
 
 
 def _is_read_only(key: ConfigKey) -> bool:

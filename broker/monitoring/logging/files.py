@@ -8,10 +8,12 @@
 | `log-cleaner.log`      | compaction                                           |
 | `kafka-request.log`    | finished requests (`kafka.request.logger` at DEBUG)  |
 | `kafka-authorizer.log` | what was denied, at DEBUG also what was allowed      |
+| `audit.log`            | who changed what                                     |
 
 A line is put into a queue and written by one thread, because writing to a disk may block and lines come from event
-loops too. The queue holds 10,000 lines; what finds it full is dropped, and the next line written says how many were. A
-file that cannot be written to is complained of once on standard error, until it works again.
+loops too. The queue holds 10,000 lines; what finds it full is dropped, and the next line written says how many were.
+Audit lines have room of their own, because one request can leave thousands. A file that cannot be written to is
+complained of once on standard error, until it works again.
 """
 
 from __future__ import annotations
@@ -25,13 +27,15 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from logging.handlers import QueueHandler, QueueListener, RotatingFileHandler
 from pathlib import Path
-from queue import Full, Queue
+from queue import Queue
 from typing import Any, Final
 
 from odradek.broker.config.dynamic.loggers import KAFKA_LOGGERS
 from odradek.broker.monitoring.logging.request_log import REQUEST_LOGGER
+from odradek.reporting.audit import AUDIT_LOGGER
 
 QUEUED_LINES: Final = 10_000
+QUEUED_AUDIT_LINES: Final = 100_000
 _FLUSH_S: Final = 5.0
 
 SERVER_FILE: Final = "server.log"
@@ -41,6 +45,7 @@ STREAMS: Final[dict[str, Sequence[str]]] = {
     "log-cleaner.log": KAFKA_LOGGERS["kafka.log.LogCleaner"],
     "kafka-request.log": (REQUEST_LOGGER,),
     "kafka-authorizer.log": KAFKA_LOGGERS["kafka.authorizer.logger"],
+    "audit.log": (AUDIT_LOGGER,),
 }
 """Loggers by the file that is theirs; their lines stand in no other."""
 
@@ -62,8 +67,10 @@ class LogFiles:
     def __init__(self, settings: FileSettings, formatter: logging.Formatter) -> None:
         """Create the directory and open the files. Raises OSError if that fails."""
         settings.directory.mkdir(parents=True, exist_ok=True)
-        self._queue: Queue[Any] = Queue(QUEUED_LINES)
+        self._queue: Queue[Any] = Queue()
         self._lock = threading.Lock()
+        self._room = {False: QUEUED_LINES, True: QUEUED_AUDIT_LINES}
+        """What the queue still takes, by whether a line is the audit log's."""
         self._lost = 0
         self._files: dict[str, _File] = {}
         for name in (SERVER_FILE, *STREAMS):
@@ -95,11 +102,13 @@ class LogFiles:
 
     def put(self, record: logging.LogRecord) -> None:
         """Queue a line; drop it if there is no room."""
-        try:
-            self._queue.put_nowait(record)
-        except Full:
-            with self._lock:
+        is_audit = record.name == AUDIT_LOGGER
+        with self._lock:
+            if not self._room[is_audit]:
                 self._lost += 1
+                return
+            self._room[is_audit] -= 1
+        self._queue.put(record)
 
     def flush(self) -> None:
         """Wait until what was queued is written, for a few seconds at most."""
@@ -114,6 +123,7 @@ class LogFiles:
 
     def _write(self, record: logging.LogRecord) -> None:
         with self._lock:
+            self._room[record.name == AUDIT_LOGGER] += 1
             lost, self._lost = self._lost, 0
         if lost:
             text = f"{lost} lines were dropped because the log queue was full"
@@ -149,11 +159,7 @@ class _Queued(QueueHandler):
 class _Listener(QueueListener):
     def __init__(self, queue: Queue[Any], write: Callable[[logging.LogRecord], None]) -> None:
         super().__init__(queue)
-        self._lines = queue
         self._write = write
-
-    def enqueue_sentinel(self) -> None:
-        self._lines.put(None)  # the queue is bounded, so this may have to wait for room
 
     def handle(self, record: logging.LogRecord) -> None:
         self._write(record)

@@ -13,7 +13,10 @@ from typing import Final
 TEXT, JSON = "text", "json"
 
 _LINE: Final = "[%(asctime)s] %(levelname)s %(message)s (%(name)s)"
+_OTHER_BREAKS: Final = {code: f"\\u{code:04x}" for code in (*range(0x80, 0xA0), 0x2028, 0x2029)}
+"""JSON allows these in a string, but terminals and some readers of lines act on them."""
 _CONTROL: Final = {code: f"\\x{code:02x}" for code in (*range(32), 127)} | {10: "\\n", 13: "\\r", 9: "\\t"}
+_CONTROL.update(_OTHER_BREAKS)
 
 
 class TextFormatter(logging.Formatter):
@@ -29,7 +32,7 @@ class TextFormatter(logging.Formatter):
 
 class JsonFormatter(logging.Formatter):
     """One JSON object: `time` (ISO 8601 with the zone), `level`, `logger`, `thread`, `message`, and `exception` where
-    there is a stack trace."""
+    there is a stack trace. An audit line adds its own fields."""
 
     default_time_format = "%Y-%m-%dT%H:%M:%S"
     default_msec_format = ""
@@ -42,12 +45,13 @@ class JsonFormatter(logging.Formatter):
             "logger": record.name,
             "thread": record.threadName,
             "message": record.getMessage(),
+            **getattr(record, "fields", {}),
         }
         if record.exc_info and not record.exc_text:
             record.exc_text = self.formatException(record.exc_info)
         if record.exc_text:
             fields["exception"] = record.exc_text
-        return json.dumps(fields, ensure_ascii=False)
+        return json.dumps(fields, ensure_ascii=False).translate(_OTHER_BREAKS)
 
 
 def formatter(name: str) -> logging.Formatter:

@@ -2,10 +2,21 @@
 
 from __future__ import annotations
 
+from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.registry import RefusedError
-from odradek.broker.security.acl.bindings import BindingFilter, EntryFilter, PatternFilter
+from odradek.broker.security.acl.bindings import (
+    OPERATION_NAMES,
+    PATTERN_NAMES,
+    PERMISSION_NAMES,
+    TYPE_NAMES,
+    Binding,
+    BindingFilter,
+    EntryFilter,
+    PatternFilter,
+)
 from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter
 from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
+from odradek.reporting.audit import Change
 
 UNKNOWN = 0
 
@@ -35,4 +46,21 @@ def filter_of(wanted: DescribeAclsRequest | DeleteAclsFilter) -> BindingFilter:
     return BindingFilter(
         PatternFilter(wanted.resource_type_filter, wanted.resource_name_filter, wanted.pattern_type_filter),
         EntryFilter(wanted.principal_filter, wanted.host_filter, wanted.operation, wanted.permission_type),
+    )
+
+
+def acl_change(action: str, acl: Binding | BindingFilter, code: int) -> Change:
+    """The audit of an ACL, or of a refused filter, whose line leaves out the fields that match anything."""
+    pattern, entry = acl
+    return change(
+        action,
+        "acl",
+        pattern.name or "",
+        code,
+        type=TYPE_NAMES.get(pattern.resource_type),
+        pattern=PATTERN_NAMES.get(pattern.pattern_type),
+        permission=PERMISSION_NAMES.get(entry.permission),
+        operation=OPERATION_NAMES.get(entry.operation),
+        to=entry.principal,
+        host=entry.host,
     )

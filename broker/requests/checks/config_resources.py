@@ -4,24 +4,45 @@ from __future__ import annotations
 
 import logging
 from collections import Counter
-from collections.abc import Callable, Sequence
-from typing import Any, Protocol, TypeVar
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final, Protocol, TypeVar
 
 from odradek.broker.admin.configs import (
     BROKER_RESOURCE,
     CLIENT_METRICS_RESOURCE,
     GROUP_RESOURCE,
+    LOGGER_RESOURCE,
     NO_GROUP_CONFIGS,
     TOPIC_RESOURCE,
 )
 from odradek.broker.cluster.zookeeper_errors import client_error_of
+from odradek.broker.config.group_config import ALL_GROUP_KEYS
+from odradek.broker.config.keys.broker import BROKER_KEYS
+from odradek.broker.config.keys.client_metrics import CLIENT_METRICS_KEYS
+from odradek.broker.config.keys.topic import TOPIC_KEYS
 from odradek.broker.requests.checks.access import require
+from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.kafka4 import refuse_disabled
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.reporting.audit import Change
 
 logger = logging.getLogger("broker.requests.checks.config_resources")
+
+_HIDDEN: Final = "(hidden)"
+_TYPE_NAMES: Final = {
+    TOPIC_RESOURCE: "topic",
+    BROKER_RESOURCE: "broker",
+    LOGGER_RESOURCE: "broker-logger",
+    CLIENT_METRICS_RESOURCE: "client-metrics",
+    GROUP_RESOURCE: "group",
+}
+_KEYS: Final = {
+    TOPIC_RESOURCE: TOPIC_KEYS,
+    GROUP_RESOURCE: ALL_GROUP_KEYS,
+    CLIENT_METRICS_RESOURCE: CLIENT_METRICS_KEYS,
+}
 
 
 class _Resource(Protocol):
@@ -87,3 +108,27 @@ def authorize_alter_configs(call: Call[Any], resource_type: int, name: str) -> N
     require(call, Operation.ALTER_CONFIGS, ResourceType.CLUSTER, CLUSTER_NAME)
     if resource_type == CLIENT_METRICS_RESOURCE and not call.broker.config_admin.serves_client_metrics:
         raise ApiError(ErrorCode.INVALID_REQUEST, "Client metrics are only supported on KRaft clusters")
+
+
+def shown_values(call: Call[Any], resource_type: int, configs: Iterable[Any], code: int) -> dict[str, str | None]:
+    """The configs of a request by name, with those values that DescribeConfigs would show after a result of `code`."""
+
+    def is_shown(name: str) -> bool:
+        if resource_type == BROKER_RESOURCE:
+            return name in BROKER_KEYS and not call.broker.config_view.is_sensitive(name)
+        return resource_type == LOGGER_RESOURCE or name in _KEYS.get(resource_type, ())
+
+    return {each.name: each.value if not code and is_shown(each.name) else _HIDDEN for each in configs}
+
+
+def config_changes(
+    call: Call[Any], results: Iterable[Any], details: Callable[[Any, int], Mapping[str, Any]]
+) -> Iterator[Change]:
+    """The audit of a request that alters configs. `details` gets a resource of the request, and its error code."""
+    for resource, result in zip(call.request.resources, results, strict=False):
+        kind, name, code = resource.resource_type, resource.resource_name, result.error_code
+        # A broker loads its key stores again even if their names are the same.
+        reloads = kind == BROKER_RESOURCE and any(each.name.endswith("store.location") for each in resource.configs)
+        if code or reloads or (kind, name) not in call.unchanged:
+            found = change("alter-configs", _TYPE_NAMES.get(kind, "unknown"), name, code, **details(resource, code))
+            yield found._replace(is_forced=kind == LOGGER_RESOURCE)

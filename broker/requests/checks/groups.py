@@ -140,3 +140,9 @@ def group_operations(call: Call[Any], group_id: str) -> int:
         for operation in (Operation.DESCRIBE_CONFIGS, Operation.ALTER_CONFIGS):
             bits |= may(call, operation, ResourceType.GROUP, group_id, explicit=False) << operation
     return bits
+
+
+def note_offsets(call: Call[Any], group_id: str, partitions: Iterable[TopicPartition]) -> None:
+    """Note for the audit the offsets that the group has in these partitions, before the call changes them."""
+    _, fetched = call.broker.group_coordinator.offsets.fetch(group_id, partitions)
+    call.found |= {tp: each.value.offset for tp, each in fetched.items() if each.value.offset >= 0}

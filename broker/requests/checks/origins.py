@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from odradek.broker.cluster.zookeeper_errors import client_error_of
 from odradek.broker.requests.checks.access import require
+from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.controller.topic_names import check_topic_name
 from odradek.controller.zk.session import ZkError
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.origin_tags import TopicOrigin, TopicOrigins
+from odradek.reporting.audit import Change
 
 FILLING_RIGHTS: Final = (Operation.ALTER, Operation.WRITE)
 """What marking, closing and filling need on a topic."""
@@ -36,12 +38,20 @@ def alter_origins(call: Call[Any], wanted: TopicOrigins) -> TopicOrigins:
     """Change each topic's origin. Brokers, also this one, may learn of it after the response."""
     answers, admitted = _admit(call, FILLING_RIGHTS, wanted)
     try:
-        refusals = call.broker.origin_admin.write({topic: each.to_origin() for topic, each in admitted.items()})
+        origins = {topic: each.to_origin() for topic, each in admitted.items()}
+        refusals = call.broker.origin_admin.write(origins, states=call.found)
     except ZkError as error:
         answers |= {topic: _failed(topic, error) for topic in admitted}
     else:
         answers |= {topic: _failed(topic, error) for topic, error in refusals.items()}
     return TopicOrigins(topics=list(answers.values()), can_close=True)
+
+
+def origin_changes(call: Call[Any], results: TopicOrigins | None) -> Iterator[Change]:
+    """The audit of `alter_origins`. A copy's notes of its progress leave no line."""
+    for each in () if results is None else results.topics:
+        if each.error_code or each.topic in call.found:
+            yield change("mark", "topic", each.topic, each.error_code, state=call.found.get(each.topic))
 
 
 def _admit(

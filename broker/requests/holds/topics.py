@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.admin.topics import Charge, free
 from odradek.broker.cluster.metadata_cache import MetadataCache, MetadataSnapshot
+from odradek.broker.requests.checks.audit import change, record
 from odradek.broker.requests.hold_limits import memo_of
 from odradek.broker.requests.parking import Wait
 from odradek.broker.requests.registry import Call
@@ -42,6 +43,8 @@ def create_and_hold(call: Call[Any], topics: Collection[str], charge: Charge = f
     results, awaited = {}, {}
     for name in topics:
         results[name], creation = broker.auto_topic_creation.begin(name, charge)
+        if creation.is_new and results[name] is ErrorCode.LEADER_NOT_AVAILABLE:
+            record(call, [change("create", "topic", name, ErrorCode.NONE, automatic=True)])
         if creation.is_under_way:
             awaited[name] = creation
     if len(awaited) < len(results):

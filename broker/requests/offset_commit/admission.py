@@ -43,7 +43,9 @@ class Commit:
     It has the `numbers` of its offsets if it repeats a `decision`. Its checks add `offsets`, and the append `results`.
     """
 
-    __slots__ = ("committer", "decision", "numbers", "offsets", "partition", "refused", "request", "results", "unknown")
+    __slots__ = (
+        "committer", "decision", "numbers", "offsets", "partition", "refused", "request", "reset", "results", "unknown"
+    )  # fmt: skip
 
     offsets: Offsets
     results: Results
@@ -56,6 +58,8 @@ class Commit:
         self.partition = partition
         self.decision = decision
         self.numbers = numbers
+        self.reset: Call[OffsetCommitRequest] | None = None
+        """For the audit, if the request is marked as a reset."""
         self.refused: Results = {}
         self.unknown: list[tuple[str, bytes, list[tuple[int, int]]]] = []
         """The topics with unknown ids, as rows of the response."""

@@ -10,6 +10,7 @@ from odradek.broker.cluster.metadata_cache import MetadataSnapshot
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.failures import fail_request
 from odradek.broker.requests.offset_commit.admission import Commit
+from odradek.broker.requests.offset_commit.resets import record_reset
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.network.protocol.messages.offset_commit import OffsetCommitResponse
 from odradek.network.protocol.uuids import ZERO_UUID
@@ -29,6 +30,8 @@ def respond(broker: BrokerContext, snapshot: MetadataSnapshot, commits: Iterable
             throttle_ms = _charge(broker, request) if has_quota else 0
             if decision is None or commit.results is not decision.series.successes or throttle_ms:
                 frame, codes = _encode(commit, snapshot, throttle_ms)
+                if commit.reset is not None:
+                    record_reset(commit.reset, frame)
             else:
                 frame, codes = decision.success = decision.success or _encode(commit, snapshot, 0)
                 frame = frame[:4] + _CORRELATION_ID(request.header.correlation_id) + frame[8:]

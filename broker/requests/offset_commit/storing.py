@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from functools import partial
 from threading import get_ident
+from typing import Final
 
 from odradek.broker.coordinators.groups.offsets import commits
 from odradek.broker.coordinators.groups.offsets.commits import Results
@@ -19,9 +20,12 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import LOOP
 from odradek.broker.requests.failures import fail_request
 from odradek.broker.requests.offset_commit.admission import Commit, check, row_of
+from odradek.broker.requests.offset_commit.resets import note_reset
 from odradek.broker.requests.offset_commit.responses import respond
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation
+
+_TAGS_VERSION: Final = 8
 
 
 class Commits:
@@ -57,6 +61,8 @@ class Commits:
             request.connection.api_key = request.header.api_key
             require_group(call := Call(request, None, broker), Operation.READ, committer.group_id)
             check(call, commit, decisions.snapshot, self._now_ms)
+            if request.frame[-1] and request.header.api_version >= _TAGS_VERSION:  # it has a tagged field
+                note_reset(broker, commit)
             # The event loop serves a repeated commit without a look at its budget.
             if request.size <= LOOP.commit_bytes and request.size * len(committer.group_id) <= LOOP.commit_weight:
                 decisions.offer(request, row_of(request), committer, commit.partition, commit.offsets)

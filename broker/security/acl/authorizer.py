@@ -8,7 +8,7 @@ DEBUG.
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from odradek.broker.cluster.zookeeper_errors import client_error_of
@@ -50,6 +50,18 @@ ZOOKEEPER_URL: Final = "authorizer.zookeeper.url"
 def parse_super_users(text: str) -> frozenset[str]:
     """Principals separated by `;`. Raises ValueError."""
     return frozenset(check_principal(each.strip()) for each in text.split(";") if each.strip())
+
+
+class _Addition:
+    """Adds entries. `lacking` has those that any attempt found missing, since a failed write may have lasted."""
+
+    def __init__(self, added: frozenset[Entry]) -> None:
+        self._added = added
+        self.lacking: frozenset[Entry] = frozenset()
+
+    def __call__(self, entries: frozenset[Entry]) -> frozenset[Entry]:
+        self.lacking |= self._added - entries
+        return entries | self._added
 
 
 class AclAuthorizer:
@@ -156,8 +168,10 @@ class AclAuthorizer:
                     found[pattern] = chosen
         return found
 
-    def create_acls(self, bindings: Sequence[Binding]) -> list[ApiError | None]:
-        """Add ACLs, and return the error or None for each. One that exists already is no error."""
+    def create_acls(
+        self, bindings: Sequence[Binding], on_existing: Callable[[Iterable[Binding]], None] = lambda _: None
+    ) -> list[ApiError | None]:
+        """Add ACLs, and return the error or None for each. Those that exist already go to `on_existing`."""
         errors: list[ApiError | None] = [self._fault(binding) for binding in bindings]
         by_pattern: dict[Pattern, list[int]] = {}
         for number, binding in enumerate(bindings):
@@ -165,7 +179,8 @@ class AclAuthorizer:
                 by_pattern.setdefault(binding.pattern, []).append(number)
         for pattern, numbers in by_pattern.items():
             added = frozenset(bindings[number].entry for number in numbers)
-            error = self._change(pattern, added.union)
+            error = self._change(pattern, addition := _Addition(added))
+            on_existing(Binding(pattern, entry) for entry in added - addition.lacking)
             for number in numbers:
                 errors[number] = error
         return errors

@@ -6,7 +6,7 @@ A client sends the salted password, never the password itself. One bad item fail
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Protocol
 
@@ -43,6 +43,7 @@ def alter(
     writer: ConfigWriter,
     deletions: Iterable[ScramCredentialDeletion],
     upsertions: Iterable[ScramCredentialUpsertion],
+    on_unchanged: Callable[[str], None] = lambda user: None,
 ) -> Iterator[Outcome]:
     """Carry out what can be, one write a user. Waits for ZooKeeper.
 
@@ -56,7 +57,7 @@ def alter(
         refusal = _refusal(wanted)
         if refusal is None:
             try:
-                refusal = without_conflict(partial(_write, zk, writer, user, wanted))
+                refusal = without_conflict(partial(_write, zk, writer, user, wanted, on_unchanged))
             except ValueError:  # a name that no path can hold, as "..": Kafka fails them all
                 raise ApiError(ErrorCode.UNKNOWN_SERVER_ERROR) from None
         yield (user, *(refusal or (ErrorCode.NONE, "")))
@@ -79,9 +80,11 @@ def _refusal(changes: list[Change]) -> tuple[ErrorCode, str] | None:
     return None
 
 
-def _write(zk: UserConfigs, writer: ConfigWriter, user: str, changes: list[Change]) -> tuple[ErrorCode, str] | None:
+def _write(
+    zk: UserConfigs, writer: ConfigWriter, user: str, changes: list[Change], on_unchanged: Callable[[str], None]
+) -> tuple[ErrorCode, str] | None:
     path = f"{paths.USER_CONFIG}/{paths.sanitize(user)}"
-    config = zk.config(path)
+    config = dict(before := zk.config(path))
     for change in changes:
         mechanism = BY_CODE[change.mechanism]
         if isinstance(change, ScramCredentialUpsertion):
@@ -90,4 +93,6 @@ def _write(zk: UserConfigs, writer: ConfigWriter, user: str, changes: list[Chang
         elif config.pop(mechanism.name, None) is None:
             return ErrorCode.RESOURCE_NOT_FOUND, "Attempt to delete a user credential that does not exist"
     writer.change_configs(path, config)
+    if config == before:
+        on_unchanged(user)
     return None

@@ -144,7 +144,7 @@ def _fence(bootstrap_server: str, prefix: str, topic: str | None, dry_run: bool)
                 continue
             try:
                 if not dry_run:
-                    transaction = Transaction(client, client.clock, name, client.request_timeout_ms)
+                    transaction = Transaction(client, client.clock, name, client.request_timeout_ms, by_operator=True)
                     transaction.begin(state.transaction_timeout_ms)
             except TransactionError as error:
                 failures.append(str(error))

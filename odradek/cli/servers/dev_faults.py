@@ -66,11 +66,12 @@ def list_(port: int | None) -> None:
 @output_option
 def clear(ids: tuple[int, ...], port: int | None) -> None:
     """Remove the faults with these ids, or all."""
-    rules = _rules(port)
-    if unknown := set(ids) - {each.id for each in rules.rules()}:
+    known = [each.id for each in _rules(port).rules()]
+    if unknown := set(ids).difference(known):
         raise CommandError(f"there is no fault {min(unknown)}; see `odradek dev faults list`")
-    removed = rules.remove(ids or None)
-    say(f"Removed {counted(len(removed), 'fault')}.", removed=[each.id for each in removed])
+    removed = [each for each in known if each in ids or not ids]
+    ask_supervisor(directory_of(port), "clear_faults", ids=removed)
+    say(f"Removed {counted(len(removed), 'fault')}.", removed=removed)
 
 
 def _rules(port: int | None) -> RuleFile:

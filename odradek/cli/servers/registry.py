@@ -29,6 +29,7 @@ from odradek.network.inputs.text_files import PEM, TextError, read_text
 from odradek.network.sasl.login import login_wrapper
 from odradek.network.tls.settings import load_keys
 from odradek.network.tls.stores import TlsConfigError, pem_certificates, pem_key_store
+from odradek.reporting.audit import keep_audit_on
 from odradek.timer.clock import Clock
 
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
@@ -105,6 +106,7 @@ def command(
     handler = logging.StreamHandler()
     handler.setFormatter(TextFormatter())
     logging.basicConfig(level=log_level.upper(), handlers=[handler])
+    keep_audit_on()
     inherited = [socket.socket(fileno=each) for each in listener_fd]  # from `odradek dev`
     with cluster(bootstrap_server) as client, inherited[0] if inherited else _listener(host, port) as listener:
         given = command_settings()

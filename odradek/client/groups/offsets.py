@@ -127,7 +127,8 @@ def list_offsets(
 
 def commit_offsets(client: ClusterClient, group: str, offsets: Mapping[TopicPartition, int]) -> list[int]:
     """Set the offsets of a group without members. Returns the error codes of those that were refused."""
-    answers = group_offsets.commit_offsets(client, group, {place: (offset, "") for place, offset in offsets.items()})
+    texts: dict[group_offsets.Place, tuple[int, str]] = {place: (offset, "") for place, offset in offsets.items()}
+    answers = group_offsets.commit_offsets(client, group, texts, is_reset=True)
     return [code for code in answers.values() if code is not ErrorCode.NONE]
 
 

@@ -132,7 +132,7 @@ class DevBroker:
         for each in inherited:
             each.close()
 
-    def ask(self, question: str, subject: str | int) -> Any:
+    def ask(self, question: str, subject: object) -> Any:
         """A question to `odradek.dev.faults.server.DevServer`. Raises CommandError and OSError."""
         assert self._control is not None
         if (control := self._control.connection(_ANSWER_TIMEOUT_S if self.is_running else 0)) is None:

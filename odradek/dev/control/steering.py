@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any
 
 from odradek.broker.config.honoured import unknown_keys
@@ -9,7 +10,7 @@ from odradek.client.errors import CommandError
 from odradek.dev.cluster import cleanup, topics
 from odradek.dev.control import events
 from odradek.dev.faults.chaos import ChaosFile, Run
-from odradek.dev.faults.rules import DRAWN, REGISTRY, Rule, RuleFile
+from odradek.dev.faults.rules import DRAWN, OWNER, REGISTRY, Rule, RuleFile
 from odradek.dev.supervisor import Plan, Supervisor
 from odradek.timer.clock import Clock
 
@@ -80,13 +81,13 @@ class Steering:
     def _do_with_faults(self, request: dict[str, Any]) -> Any:
         match request["do"]:
             case "inject":
-                return self._add(Rule(**request["rule"]))
+                return self._add(request)
             case "hits":
                 return sum(rule.hits for rule in self._faults.rules() if rule.id == request["id"])
             case "remove_fault":
-                return sum(rule.hits for rule in self._faults.remove([request["id"]]))
+                return sum(rule.hits for rule in self._remove(request, [request["id"]]))
             case "clear_faults":
-                return len(self._faults.remove())
+                return len(self._remove(request, request.get("ids")))
             case "release":
                 return self._ask_all("release", request["id"])
             case "begin_chaos":
@@ -103,14 +104,27 @@ class Steering:
     def _ask_all(self, question: str, subject: str | int) -> list[Any]:
         return [broker.ask(question, subject) for broker in self._supervisor.cluster.brokers if broker.is_active]
 
-    def _add(self, rule: Rule) -> dict[str, Any]:
+    def _audit(self, request: dict[str, Any], action: str, rules: list[Rule]) -> None:
+        """Have the first broker that responds write the audit lines. Faults also change while none does."""
+        for broker in self._supervisor.cluster.brokers:
+            if rules and broker.is_active:
+                with suppress(OSError):
+                    broker.ask("audit_faults", [request.get("by") or OWNER, action, [str(each) for each in rules]])
+                    return
+
+    def _remove(self, request: dict[str, Any], ids: list[int] | None) -> list[Rule]:
+        self._audit(request, "remove", removed := self._faults.remove(ids))
+        return removed
+
+    def _add(self, request: dict[str, Any]) -> dict[str, Any]:
         try:
-            rule = rule.checked(len(self._plan.ports))
+            rule = Rule(**request["rule"]).checked(len(self._plan.ports))
             if rule.api == REGISTRY and self._supervisor.registry is None:
                 raise CommandError("the cluster has no schema registry")
             rule = self._faults.add(rule)
         except CommandError as error:
             return {"refused": str(error)}
+        self._audit(request, "add", [rule])
         if rule.event:
             self._ask_all("note_groups", "")
         if rule.api in _WAITING_APIS:

@@ -22,6 +22,7 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce.overtaking import note_refused_request
 from odradek.broker.requests.registry import HANDLERS, Call
 from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.broker.security.broker_clients import BROKER_CLIENT_IDS
 from odradek.client.errors import CommandError
 from odradek.dev.discovery.channel import ask_supervisor
 from odradek.dev.faults import chaos_gate
@@ -37,11 +38,7 @@ from odradek.network.server.requests.inline import GroupHandler, InlineRule, Pre
 from odradek.network.server.requests.request import Request
 
 logger = logging.getLogger("dev.faults.gate")
-_OWN_CLIENTS: Final = re.compile(
-    r"odradek-(dev|cluster|console|registry|registry-login|group-lag|share-group-lag)|AddPartitionsManager-\d+"
-    r"|broker-\d+-(fetcher-\d+|dead-letters|share-persister|txn-marker-sender|to-controller-.*)"
-    r"|Controller-\d+-to-broker-\d+-send-thread"
-)
+_OWN_CLIENTS: Final = re.compile(f"odradek-(dev|cluster|console|registry|registry-login)|{BROKER_CLIENT_IDS.pattern}")
 """The client ids of brokers, the fixtures, the console and the schema registry."""
 _OF_CALLS: Final = ("odradek-dev", "odradek-cluster")
 """A test's calls, such as `create_topic` and `consume`, send these client ids."""

@@ -23,6 +23,7 @@ from odradek.network.protocol.api import API, ApiKey, ApiSpec
 from odradek.network.protocol.errors import ErrorCode
 from odradek.platform import IS_WINDOWS
 from odradek.platform.files import fs, locks, read_bytes
+from odradek.reporting.audit import Actor
 
 MAX_RULES: Final = 1_000
 MAX_DELAY_S: Final = 3_600
@@ -54,6 +55,8 @@ _OTHER_ERROR_NAMES: Final = {
     **{str(ErrorCode[name].value): name for name in _ERRORS},
 }
 """The name that Kafka had and its clients keep, and the codes, which are confluent-kafka's constants."""
+OWNER = Actor("Local:owner", "127.0.0.1", "odradek-dev")
+"""In the audit log: a command or a test that has the token of the cluster's supervisor."""
 
 
 @dataclass(frozen=True)

@@ -31,6 +31,7 @@ from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.requests.request import Request
 from odradek.network.server.socket_server import SocketServer
 from odradek.platform.processes import open_channel
+from odradek.reporting.audit import Actor, Change
 from odradek.timer.clock import Clock, UnfrozenClock
 from odradek.timer.polling import wait_until
 from odradek.timer.worker import Worker
@@ -81,7 +82,7 @@ class DevServer(BrokerServer):
     def fault_changes(self) -> dict[str, Reader]:
         from odradek.dev.faults.console import fault_changes
 
-        return fault_changes(self._rules.directory)
+        return fault_changes(self._rules.directory, self.context.audit)
 
     def _later(self, work: Callable[[], None], delay_ms: int) -> None:
         self.scheduler.schedule_once("fault", work, delay_ms)
@@ -102,6 +103,7 @@ class DevServer(BrokerServer):
             "note_groups": lambda _: streams.note_groups(),
             "end_waits": self._end_waits,
             "apply_configs": self._await_configs,
+            "audit_faults": self._audit_faults,
             "compact": partial(compact_logs, self.log_manager, self.clock),
             "apply_retention": partial(expire_segments, self.log_manager),
         }
@@ -118,6 +120,10 @@ class DevServer(BrokerServer):
         if self.session.is_connected:
             causes = changes_so_far(self.context.holds).values()
             wait_until(lambda: all(has_ended() for has_ended in causes), self.clock, _CONFIGS_MS, 1)
+
+    def _audit_faults(self, subject: tuple[list[str], str, list[str]]) -> None:
+        actor, action, faults = subject
+        self.context.audit.record(Actor(*actor), [Change(action, "fault", each) for each in faults])
 
     def _note_member(self, request: Request) -> None:
         with contextlib.suppress(ProtocolError):

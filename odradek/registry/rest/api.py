@@ -31,7 +31,8 @@ class Route(NamedTuple):
     method: str
     pattern: str
     handler: Callable[[Api, Call], Awaitable[Any]]
-    writes: bool = False
+    action: str = ""
+    """What the audit log calls it. Every route that writes has one, and no other."""
 
 
 class Api:
@@ -347,12 +348,12 @@ ROUTES = (
     Route("GET", "schemas/guids/{guid}/ids", Api.ids_by_guid),
     Route("GET", "subjects", Api.subjects),
     Route("POST", "subjects/{subject}", Api.look_up),
-    Route("DELETE", "subjects/{subject}", Api.delete_subject, writes=True),
+    Route("DELETE", "subjects/{subject}", Api.delete_subject, "delete-subject"),
     Route("GET", "subjects/{subject}/metadata", Api.latest_with_metadata),
     Route("GET", "subjects/{subject}/versions", Api.versions),
-    Route("POST", "subjects/{subject}/versions", Api.register, writes=True),
+    Route("POST", "subjects/{subject}/versions", Api.register, "register"),
     Route("GET", "subjects/{subject}/versions/{version}", Api.version),
-    Route("DELETE", "subjects/{subject}/versions/{version}", Api.delete_version, writes=True),
+    Route("DELETE", "subjects/{subject}/versions/{version}", Api.delete_version, "delete-version"),
     Route("GET", "subjects/{subject}/versions/{version}/schema", Api.text_of_version),
     Route("GET", "subjects/{subject}/versions/{version}/referencedby", Api.referenced_by),
     Route("POST", "compatibility/subjects/{subject}/versions", Api.compatibility),
@@ -362,11 +363,11 @@ ROUTES = (
         for scope in ("", "/{subject}")
         for route in (
             Route("GET", f"config{scope}", Api.config),
-            Route("PUT", f"config{scope}", Api.set_config, writes=True),
-            Route("DELETE", f"config{scope}", Api.delete_config, writes=True),
+            Route("PUT", f"config{scope}", Api.set_config, "set-config"),
+            Route("DELETE", f"config{scope}", Api.delete_config, "delete-config"),
             Route("GET", f"mode{scope}", Api.mode),
-            Route("PUT", f"mode{scope}", Api.set_mode, writes=True),
-            Route("DELETE", f"mode{scope}", Api.delete_mode, writes=True),
+            Route("PUT", f"mode{scope}", Api.set_mode, "set-mode"),
+            Route("DELETE", f"mode{scope}", Api.delete_mode, "delete-mode"),
         )
     ),
 )

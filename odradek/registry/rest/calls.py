@@ -16,6 +16,8 @@ from odradek.registry.errors import Code, RestError
 from odradek.registry.names import ANY_CONTEXT, DEFAULT_CONTEXT, MAX_SUBJECT_LENGTH, is_well_formed, qualified
 from odradek.registry.records import MAX_INT, Json, Schema, field
 from odradek.registry.rules import LATEST, Wanted
+from odradek.registry.settings import Change
+from odradek.reporting.audit import Actor, forwarded_for
 
 T = TypeVar("T")
 
@@ -44,8 +46,11 @@ class Call:
     forwarded_to: str | None
     caller: Caller
     connection: BaseTransport | None
+    actor: Actor
     is_current: bool = False
     """Whether the state has caught up with the topic since the request arrived."""
+    written: Change | None = None
+    """The change that this instance has stored, or begun to."""
 
     def __repr__(self) -> str:
         return f"Call({self.method})"
@@ -58,7 +63,10 @@ class Call:
     def headers(self) -> dict[str, str]:
         """For forwarding. The writer checks the user's permissions again."""
         login = {"Authorization": self.authorization} if self.authorization else {}
-        return {"Content-Type": "application/json"} | login
+        actor = self.actor
+        sender = {"X-Forwarded-For": forwarded_for(actor.forwarded_for, actor.address), "User-Agent": actor.client_id}
+        in_ascii = {name: ascii(text)[1:-1] for name, text in sender.items()}  # a header may have come in any bytes
+        return {"Content-Type": "application/json"} | in_ascii | login
 
     def subject(self) -> str:
         """The subject in the path; without one, the context or the whole registry."""

@@ -18,10 +18,12 @@ from odradek.registry.formats.values import InvalidSchemaError, SchemaTooLargeEr
 from odradek.registry.names import DEFAULT_CONTEXT
 from odradek.registry.records import compact
 from odradek.registry.rest.api import ROUTES, Api, Route, Text
+from odradek.registry.rest.audit import changes_of
 from odradek.registry.rest.calls import MAX_BODY_BYTES, Call
 from odradek.registry.rest.metrics import METRICS_TYPE, Metrics
 from odradek.registry.rest.peers import FORWARDED, Relayed
 from odradek.registry.store import Store
+from odradek.reporting.audit import Actor, AuditLog
 
 logger = logging.getLogger("registry.rest.web")
 
@@ -46,13 +48,20 @@ class Front:
     """
 
     def __init__(
-        self, api: Api, store: Store, logins: Logins | None, metrics: Metrics, hosts: Collection[str] | None
+        self,
+        api: Api,
+        store: Store,
+        logins: Logins | None,
+        metrics: Metrics,
+        hosts: Collection[str] | None,
+        audit: AuditLog,
     ) -> None:
         self._api = api
         self._store = store
         self._logins = logins
         self._metrics = metrics
         self._hosts = hosts
+        self._audit = audit
         self._pending = self._pending_bytes = 0
 
     async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
@@ -86,7 +95,11 @@ class Front:
         caller = await self._logins.caller(authorization) if self._logins else _ANYBODY
         route, context, path = _find(method, url.raw_path)
         target, meant_for = url.raw_path_qs, headers.get(FORWARDED)
-        call = Call(method, target, context, path, url.query, b"", authorization, meant_for, caller, request.transport)
+        sender = request.remote or "", headers.get("User-Agent", ""), headers.get("X-Forwarded-For", "")
+        call = Call(
+            method, target, context, path, url.query, b"", authorization, meant_for, caller, request.transport,
+            Actor(caller.principal, *sender),
+        )  # fmt: skip
         if url.query:
             call.check_parameters()
         if method == "GET":
@@ -100,11 +113,25 @@ class Front:
         try:
             await self._receive(request, body)
             call.raw_body = bytes(body)
+            if route.action:
+                return await self._write(route, call)
             async with asyncio.timeout(REQUEST_TIMEOUT_S):
-                return await (route.handler(self._api, call) if route.writes else self._read(route, call))
+                return await self._read(route, call)
         finally:
             self._pending -= 1
             self._pending_bytes -= len(body)
+
+    async def _write(self, route: Route, call: Call) -> Any:
+        """Carry out a write, and leave its audit line."""
+        error = None
+        try:
+            async with asyncio.timeout(REQUEST_TIMEOUT_S):
+                return await route.handler(self._api, call)
+        except Exception as failure:
+            error = _as_rest_error(failure)
+            raise error from None
+        finally:
+            self._audit.record(call.actor, changes_of(route, call, error))
 
     async def _read(self, route: Route, call: Call) -> Any:
         """Another instance may have acknowledged what this one has not read yet, so a miss is tried again."""

@@ -104,7 +104,10 @@ class Writes:
 
 def _if_connected(call: Call, decide: Callable[[], Change]) -> Change:
     call.check_connected()
-    return decide()
+    change = decide()
+    if change.records and not change.is_repeated:
+        call.written = change
+    return change
 
 
 def _check_repeatable(call: Call, error: NotWriterError) -> None:

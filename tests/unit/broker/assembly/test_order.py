@@ -23,6 +23,7 @@ SETTINGS = {
 STOP_ORDER = [
     "drains",
     "socket server",
+    "audit log",
     "membership",
     "isolation",
     "background scheduler",

@@ -10,8 +10,14 @@ from odradek.network.protocol.errors import ApiError
 from tests.support.house import FOLDERS
 from tests.support.paths import ROOT
 
-# A library's, two that are named by constants, and one that Kafka's own log4j.properties sets but nothing writes to.
-WITHOUT_LITERAL = {"kazoo", "kafka.request.logger", "kafka.authorizer.logger", "network.server.requests.channel"}
+# A library's, three that are named by constants, and one that Kafka's own log4j.properties sets but nothing writes to.
+WITHOUT_LITERAL = {
+    "kazoo",
+    "kafka.request.logger",
+    "kafka.authorizer.logger",
+    "odradek.audit.logger",
+    "network.server.requests.channel",
+}
 
 
 def test_every_name_stands_for_a_logger_that_is_used() -> None:

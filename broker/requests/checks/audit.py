@@ -1,0 +1,51 @@
+"""Writes the audit lines of a request, as its API's `Audit` describes them from the request and the response."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable
+from functools import partial
+from typing import Any
+
+from odradek.broker.requests.registry import ApiHandler, Audit, Call
+from odradek.network.protocol.audit_tags import forwarded_for
+from odradek.network.protocol.errors import ErrorCode
+from odradek.reporting.audit import Actor, Change
+
+logger = logging.getLogger("broker.requests.checks.audit")
+
+
+def watch(call: Call[Any], handler: ApiHandler) -> None:
+    """Have the call's lines written when it ends, or when the broker stops before that. A validation has none."""
+    audit = handler.audit
+    if isinstance(audit, Audit) and not getattr(call.request, "validate_only", False) and audit.applies(call):
+        call.on_end = partial(_end, call, handler, audit)
+        call.broker.audit.unanswered[call.raw] = partial(_write, call, handler, audit, None)
+
+
+def record(call: Call[Any], changes: Iterable[Change]) -> None:
+    """Write the lines of changes that the call has made."""
+    connection = call.connection
+    actor = Actor(connection.principal, connection.client_host, call.header.client_id, forwarded_for(call.request))
+    call.broker.audit.record(actor, changes)
+
+
+def change(action: str, resource: str, name: str, code: int, **details: Any) -> Change:
+    """A `Change` with one of the protocol's error codes."""
+    return Change(action, resource, name, ErrorCode.of(code).name, details)
+
+
+def _end(call: Call[Any], handler: ApiHandler, audit: Audit, response: Any | None) -> None:
+    call.on_end = None  # it refers to the call
+    if call.broker.audit.unanswered.pop(call.raw, None) is not None:
+        _write(call, handler, audit, response)
+
+
+def _write(call: Call[Any], handler: ApiHandler, audit: Audit, response: Any | None) -> None:
+    """Without a response, the outcome is as unknown as after a timeout. A failure here must not cost the response."""
+    try:
+        if response is None:
+            response = handler.error_form(call, ErrorCode.REQUEST_TIMED_OUT, None)
+        record(call, audit.describe(call, response))
+    except Exception:
+        logger.exception("cannot write the audit lines of %r", call.raw)

@@ -1,0 +1,24 @@
+"""What commands and the console add to Kafka's requests for the audit log. Other brokers skip these tagged fields.
+
+| message              | tag             | content                                                      |
+|----------------------|-----------------|--------------------------------------------------------------|
+| OffsetCommit request | `TAG`           | `BY_OPERATOR`: it resets the offsets                         |
+| InitProducerId       | `TAG`           | `BY_OPERATOR`: it aborts another producer's transaction      |
+| any request          | `FORWARDED_TAG` | the addresses for which the console sends it, as UTF-8       |
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from odradek.network.protocol.message import Struct
+from odradek.network.protocol.replica_tags import TAG
+
+BY_OPERATOR: Final = {TAG: b"\x01"}
+"""It is not empty, so the request's last byte is not 0, as that of every flexible request without a tag is."""
+FORWARDED_TAG: Final = TAG + 1
+
+
+def forwarded_for(request: Struct) -> str:
+    """The addresses for which a request says that it was sent; empty if it names none."""
+    return str((request.unknown_tags or {}).get(FORWARDED_TAG, b""), "utf-8", "replace")
