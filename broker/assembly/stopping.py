@@ -19,7 +19,10 @@ class Started:
 
         Raises ValueError when no part has that name.
         """
-        where = len(self._parts) if after is None else [each for each, _ in self._parts].index(after) + 1
+        names = [each for each, _ in self._parts]
+        if after is not None and after not in names:
+            raise ValueError(f"no part is named {after}")
+        where = len(names) if after is None else names.index(after) + 1
         self._parts.insert(where, (name, stop))
 
     def stop_all(self) -> None:

@@ -172,7 +172,6 @@ def test_versions(values: dict[str, str], versions: tuple[str, str]) -> None:
     [
         ({"ssl.enabled.protocols": "SSLv3"}, "unsupported version SSLv3;"),
         ({"ssl.enabled.protocols": "TLSv1.1,TLSv1.3"}, "leave out a version"),
-        ({"ssl.cipher.suites": "TLS_AES_256_GCM_SHA384"}, "only be enabled together"),
         ({"ssl.cipher.suites": "NO_SUCH_SUITE"}, "none of NO_SUCH_SUITE"),
         ({"ssl.endpoint.identification.algorithm": "ldaps"}, "must be https or empty"),
     ],
@@ -180,6 +179,16 @@ def test_versions(values: dict[str, str], versions: tuple[str, str]) -> None:
 def test_what_cannot_be_had_is_told(values: dict[str, str], text: str) -> None:
     with pytest.raises(TlsConfigError, match=text):
         read_settings(values.get).client_context()
+
+
+def test_one_suite_of_tls_1_3_is_chosen_only_from_python_3_15_on() -> None:
+    settings = read_settings({"ssl.cipher.suites": "TLS_AES_256_GCM_SHA384"}.get)
+    if sys.version_info < (3, 15):
+        with pytest.raises(TlsConfigError, match="only be enabled together"):
+            settings.client_context()
+    else:
+        suites = settings.client_context().get_ciphers()
+        assert [each["name"] for each in suites if each["protocol"] == "TLSv1.3"] == ["TLS_AES_256_GCM_SHA384"]
 
 
 def test_openssl_s_own_choice_of_suites_is_known(tmp_path: Path) -> None:
@@ -201,8 +210,11 @@ def test_openssl_s_own_choice_of_suites_is_known(tmp_path: Path) -> None:
         text=True,
         check=False,
     )
-    assert done.stdout == "['TLS_AES_256_GCM_SHA384']\n"
-    assert "the TLS 1.3 suites TLS_AES_256_GCM_SHA384 can only be enabled together" in done.stderr
+    if sys.version_info < (3, 15):
+        assert done.stdout == "['TLS_AES_256_GCM_SHA384']\n"
+        assert "the TLS 1.3 suites TLS_AES_256_GCM_SHA384 can only be enabled together" in done.stderr
+    else:
+        assert done.stdout == "['TLS_AES_256_GCM_SHA384']\n['TLS_AES_128_GCM_SHA256']\n"
 
 
 def test_names_of_suites_are_openssl_s() -> None:
