@@ -132,8 +132,8 @@ class Standby:
         copier = migration.copier
         self._copied = _Copied(copier.positions, copier.ends, dict(copier.failures))
         migration.transfer.recreated.difference_update(copier.topics)
-        if not stalled(plan, copier.failures):
-            self._complete_ms[RECORDS] = began_ms
+        if not stalled(plan, copier.failures):  # a round without topics has not asked the source
+            self._complete_ms[RECORDS] = began_ms if copier.topics else plan.wanted.taken_ms
 
     def _survey(self) -> int:
         migration, progress = self.migration, None
