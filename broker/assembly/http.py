@@ -52,17 +52,7 @@ def start_http(
         more=more,
         group_lag=None if group_lag is None else group_lag.lines,
     )
-    server = HttpServer(
-        host,
-        port,
-        {
-            "/metrics": login.required(exposition.handle),
-            "/health/live": login.for_details(health.live),
-            "/health/ready": login.for_details(health.ready),
-        },
-        room,
-        max_connections,
-    )
+    server = HttpServer(host, port, login.routes(exposition.handle, health), room, max_connections)
     try:
         server.start(inherited_listener())
     except OSError as error:

@@ -143,6 +143,71 @@ groups:
           summary: "A log directory of {{ $labels.instance }} does not respond"
           description: The broker's /health/ready names the call that hangs.
           runbook_url: docs/operations/storage-recovery.md#a-disk-hangs
+  - name: odradek-copies
+    rules:
+      - alert: OdradekStandbyBehind
+        # This also holds while the command is stopped or keeps restarting.
+        expr: up{job="odradek-standby"} unless on (job, instance) odradek_standby_age_seconds{part="records"} < 60
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The standby of {{ $labels.instance }} is over a minute behind, or is not being followed"
+          runbook_url: docs/monitoring/standby-and-backups.md#alerts
+      - alert: OdradekStandbyOutdated
+        expr: odradek_standby_age_seconds{part!="records"} > 300
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The standby of {{ $labels.instance }} has outdated {{ $labels.part }}"
+          runbook_url: docs/monitoring/standby-and-backups.md#alerts
+      - alert: OdradekStandbyTopicFailed
+        expr: count by (job, instance) (odradek_standby_topic_failed) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} does not copy {{ $value }} topics to the standby"
+          runbook_url: docs/monitoring/standby-and-backups.md#alerts
+      - alert: OdradekStandbyCopyingAfresh
+        expr: count by (job, instance) (odradek_standby_topic_afresh) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The standby of {{ $labels.instance }} has only a part of {{ $value }} topics"
+          runbook_url: docs/monitoring/standby-and-backups.md#alerts
+      - alert: OdradekStandbyLacking
+        expr: odradek_standby_lacks > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A switch to the standby of {{ $labels.instance }} would lack: {{ $labels.what }}"
+          runbook_url: docs/monitoring/standby-and-backups.md#alerts
+      - alert: OdradekBackupFailed
+        expr: odradek_backup_failed > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The last run of the backup {{ $labels.backup }} on {{ $labels.instance }} has failed"
+          runbook_url: docs/monitoring/standby-and-backups.md#alerts
+      - alert: OdradekBackupOld
+        expr: time() - odradek_backup_last_whole_run_timestamp_seconds > 6 * 3600
+        labels:
+          severity: critical
+        annotations:
+          summary: "The backup {{ $labels.backup }} on {{ $labels.instance }} has no whole run of the last six hours"
+          runbook_url: docs/monitoring/standby-and-backups.md#alerts
+      - alert: OdradekBackupUnknown
+        expr: up{job="odradek-backup"} unless on (job, instance) odradek_backup_last_whole_run_timestamp_seconds
+        for: 1h
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} is unreachable, or reports no backup"
+          runbook_url: docs/monitoring/standby-and-backups.md#alerts
   - name: odradek-registry
     rules:
       - alert: SchemaRegistryDown

@@ -44,3 +44,9 @@ def exit_codes(line):
 
 def fenced(text, language):
     return re.search(rf"```{language}\n(.*?)```", text, re.DOTALL)[1]
+
+
+def command_of(unit):
+    """The command line of a service in docs/operations/installation."""
+    text = (ROOT / "docs/operations/installation" / unit).read_text().replace("\\\n", "")
+    return re.search(r"^ExecStart=/opt/odradek/bin/(.*)", text, re.MULTILINE)[1]

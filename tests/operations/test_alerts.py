@@ -36,7 +36,8 @@ def test_each_alert_has_a_severity_and_a_runbook_and_is_in_the_manual(rule):
     assert rule["labels"]["severity"] in ("warning", "critical")
     page, anchor = rule["annotations"]["runbook_url"].split("#")
     assert anchor in [slugify(each, "-") for each in re.findall(r"^#+ (.*)", (ROOT / page).read_text(), re.MULTILINE)]
-    assert f"`{rule['alert']}`" in (ROOT / "docs/monitoring/metrics.md").read_text()
+    listing = page if rule in GROUPS["odradek-copies"] else "docs/monitoring/metrics.md"
+    assert f"`{rule['alert']}`" in (ROOT / listing).read_text()
 
 
 def start_prometheus(directory, port, targets):

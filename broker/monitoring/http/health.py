@@ -6,7 +6,7 @@ A warning is reported with the readiness and does not change it.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from http import HTTPStatus
 
 from odradek.broker.monitoring.http.messages import HttpRequest, HttpResponse, json_response
@@ -18,16 +18,17 @@ CHECKS = ("broker state", "ZooKeeper", "registration", "metadata", "log director
 
 
 class Health:
-    """The checks of one broker, by name."""
+    """The checks of one process, by name. `names` are those that it has to announce."""
 
-    def __init__(self, liveness: Check = lambda: None) -> None:
+    def __init__(self, liveness: Check = lambda: None, names: Sequence[str] = CHECKS) -> None:
+        self._names = names
         self._liveness = liveness
         self._checks: dict[str, Check] = {}
         self._warnings: dict[str, Check] = {}
 
     def add(self, name: str, check: Check) -> None:
-        """Announce one of `CHECKS`; it is called from the HTTP thread and must not block. Raises `ValueError`."""
-        if name not in CHECKS:
+        """Announce one of `names`; it is called from the HTTP thread and must not block. Raises `ValueError`."""
+        if name not in self._names:
             raise ValueError(f"unknown health check {name!r}")
         self._checks[name] = check
 
@@ -37,7 +38,7 @@ class Health:
 
     def problems(self) -> dict[str, str | None]:
         """What is wrong, by check; None where all is well."""
-        return {name: self._problem(name) for name in CHECKS}
+        return {name: self._problem(name) for name in self._names}
 
     async def live(self, _request: HttpRequest) -> HttpResponse:
         problem = self._liveness()

@@ -11,6 +11,7 @@ import click
 from rich.filesize import decimal
 
 from odradek.cli.connection.client import bootstrap_option, cluster, command_settings
+from odradek.cli.copying.backup_metrics import outcome_written
 from odradek.cli.copying.options import selection_options, wait_option
 from odradek.cli.copying.places import (
     catalog_of,
@@ -80,6 +81,11 @@ command.add_command(restore)
 )
 @wait_option("For how long to wait for the transactions that are open when the run begins. Default: 20m.")
 @click.option("--never-overlaps", is_flag=True, help="Let --keep delete in a store that ignores conditional writes.")
+@click.option(
+    "--metrics-file",
+    type=click.Path(dir_okay=False, readable=False, path_type=Path),
+    help="Afterwards, also after a failure, replace this file with metrics for node_exporter's textfile collector.",
+)
 @throttle_option
 @schema_options
 @bootstrap_option
@@ -93,6 +99,7 @@ def create(
     erasure_days: int,
     wait_ms: int | None,
     never_overlaps: bool,
+    metrics_file: Path | None,
     throttle: int | None,
     no_schemas: bool,
     bootstrap_server: str,
@@ -103,7 +110,7 @@ def create(
     and named; the exit code is then 1, and --keep deletes nothing.
     """
     selection, kept, chance = Selection.of(topics, excluded), Keeping(), SystemChance()
-    with cluster(bootstrap_server) as client:
+    with outcome_written(metrics_file) as on_run, cluster(bootstrap_server) as client:
         is_given = given("schema_registry") or command_settings().get(URL)
         has_schemas = not no_schemas and (is_given or client.metadata().topics.keys() & REGISTRY_TOPICS)
         registry = registry_for("a cluster with schemas") if has_schemas else None
@@ -116,10 +123,14 @@ def create(
             may_delete = never_overlaps or _excludes_other_runs(store, chance)
             limits = WAIT_MS if wait_ms is None else wait_ms, erasure_days * DAY_MS
             creation = Creation(client, registry, store, transfers, writer, selection, warn, note, no_schemas, *limits)
-            entry = creation.run(found := creation.survey(), throttle or 0, on_progress)
+            on_run(entry := creation.run(found := creation.survey(), throttle or 0, on_progress))
             if keep and entry.is_whole and may_delete:
                 kept = decide(store, writer.catalog.runs, keep, found.names, hold_days * DAY_MS, client.clock.wall_ms())
                 writer.keep_only(kept.runs)
+        _conclude(entry, kept)
+
+
+def _conclude(entry: RunEntry, kept: Keeping) -> None:
     text = f"Run {entry.number} has {counted(entry.topics, 'topic')} and {decimal(entry.size)}"
     say(
         f"{text}, of which {decimal(entry.added)} are new.",

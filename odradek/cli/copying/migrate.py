@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -23,6 +23,7 @@ from odradek.cli.copying.options import (
     selection_options,
     wait_option,
 )
+from odradek.cli.copying.standby_port import Watch, port_options, serving
 from odradek.cli.schemas.registry_options import (
     SOURCE_PASSWORD_VARIABLE,
     admin_of,
@@ -53,6 +54,7 @@ from odradek.network.client.registry_keys import with_client_file
 from odradek.reporting.plurals import counted
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry.admin import RegistryAdmin
+from odradek.timer.clock import Clock
 
 _NEEDS = {
     "without_source": ("finish",),
@@ -62,11 +64,8 @@ _NEEDS = {
     "reclaim": ("once", "finish", "dry_run"),
 }
 """Each of these options needs one of those. A command that follows is never given the right to close a topic."""
-_EXCLUSIVE = (
-    ("dry_run", "once", "finish", "give_up"),
-    ("without_source", "close_source"),
-    ("without_source", "reclaim"),
-)
+_ENDING = ("dry_run", "once", "finish", "give_up")
+_EXCLUSIVE = (_ENDING, ("without_source", "close_source"), ("without_source", "reclaim"))
 
 
 @dataclass(frozen=True)
@@ -88,6 +87,9 @@ class _Order:
     wait_ms: int | None
     replication_factor: int | None
     throttle: int | None
+    http_port: int | None
+    http_host: str | None
+    http_password_file: str | None
 
     def __post_init__(self) -> None:
         for names in _EXCLUSIVE:
@@ -96,6 +98,15 @@ class _Order:
         for name, needed in _NEEDS.items():
             if getattr(self, name) and not any(getattr(self, each) for each in needed):
                 raise CommandError(f"{_options([name], '')} needs {_options(needed, 'or')}", exit_code=2)
+        for name in ("http_host", "http_password_file"):
+            if getattr(self, name) is not None and self.http_port is None:
+                raise CommandError(f"{_options([name], '')} needs --http-port", exit_code=2)
+        if self.http_port is not None and not self.follows:
+            raise CommandError(f"--http-port is for a following run, without {_options(_ENDING, 'or')}", exit_code=2)
+
+    @property
+    def follows(self) -> bool:
+        return not any(getattr(self, each) for each in _ENDING)
 
     def ask(self, drifts: list[Drift]) -> None:
         ask(drifts, allow_risky=self.allow_risky, force=self.force)
@@ -143,6 +154,7 @@ def _schema_options(function: F) -> F:
 @wait_option("For how long to wait for open transactions. Default: 20m with --once, and 10s when topics are closed.")
 @replication_option
 @throttle_option
+@port_options
 @_schema_options
 @bootstrap_option
 def command(
@@ -166,7 +178,7 @@ def command(
             return _conclude(open_without_source(target, selection, order.gap))
     if (other := other_cluster("--from", other_servers, other_profile, other_config)) is None:
         raise CommandError("--from is required, unless --finish --without-source is given", exit_code=2)
-    with other.client() as source, cluster(bootstrap_server) as target:
+    with other.client() as source, cluster(bootstrap_server) as target, _watched(source.clock, order) as watch:
         with other.failures_reported():
             listed = source.metadata()
             if order.close_source and not is_odradek(source):
@@ -177,9 +189,16 @@ def command(
             if order.give_up:
                 return _reopen(give_up(source, None if order.without_target else target, selection, order.ask))
             try:
-                _migrate(source, target, _registries(other, listed.topics), selection, order)
+                _migrate(source, target, _registries(other, listed.topics), selection, order, watch)
             except RegistryError as error:
                 raise CommandError(f"cannot bring the schemas: {error}") from None
+
+
+@contextlib.contextmanager
+def _watched(clock: Clock, order: _Order) -> Iterator[Watch]:
+    watch, port = Watch(clock), order.http_port
+    with contextlib.nullcontext() if port is None else serving(watch, port, order.http_host, order.http_password_file):
+        yield watch
 
 
 def _registries(other: OtherCluster, topics: Collection[str]) -> tuple[RegistryAdmin, RegistryAdmin] | None:
@@ -205,6 +224,7 @@ def _migrate(
     registries: tuple[RegistryAdmin, RegistryAdmin] | None,
     selection: Selection,
     order: _Order,
+    watch: Watch,
 ) -> None:
     theirs, ours = registries or (None, None)
     terms = Terms(
@@ -215,11 +235,12 @@ def _migrate(
         allow_risky=order.allow_risky,
         reclaims=order.reclaim,
     )
-    follows = not (order.dry_run or order.once or order.finish)
     closing_ms, results_ms = (CLOSING_WAIT_MS, WAIT_MS) if order.wait_ms is None else (order.wait_ms, order.wait_ms)
     with audience_of("Copying", target.clock, _tell_change, order.ask) as audience:
         transfer = Transfer(target, ours, terms, audience, order.throttle or 0)
-        migration = Migration(source, theirs, selection, transfer, without_schemas=given("no_schemas"), follows=follows)
+        migration = Migration(
+            source, theirs, selection, transfer, without_schemas=given("no_schemas"), follows=order.follows
+        )
         plan, problems = migration.survey(), list[str]()
         _name_what_stays(plan, selection)
         if order.dry_run:
@@ -234,14 +255,15 @@ def _migrate(
             failures = plan.refused | migration.copier.failures
             _show_lag(migration.lags(migration.read_source(), plan.admitted - failures.keys()))
         else:
-            status = _follow(standby := Standby(migration, plan, from_any_thread(_show_lag)))
+            status = _follow(standby := Standby(migration, plan, from_any_thread(_show_lag)), watch)
             plan, failures = standby.plan, dict(status.failures)
             problems = [f"the {what} are behind: {reason}" for what, reason in status.problems.items() if plan.admitted]
     return _conclude(Outcome(plan.topics_that_are(Standing.DONE), failures), problems)
 
 
-def _follow(standby: Standby) -> Status:
+def _follow(standby: Standby, watch: Watch) -> Status:
     """Copy until a signal comes, or every topic has been opened."""
+    watch.status = lambda: standby.status
     note("Following the source. When its applications have stopped, run this command with --finish.")
     with contextlib.suppress(KeyboardInterrupt), Interrupts().caught():
         standby.run()
