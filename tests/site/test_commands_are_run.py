@@ -10,6 +10,7 @@ from tests.support.paths import ROOT
 GUIDE = "tests/operations/test_pages.py::test_"
 REFERENCE = "tests/operations/test_reference_pages.py::test_commands"
 ZOOKEEPER = "tests/operations/test_reference_pages.py::test_zookeeper_of_one_node"
+STANDBY = "tests/cluster/test_standby_pages.py::test_"
 SECURITY = "tests/operations/test_security_page.py::test_from_nothing_to_scram"
 
 RUN = {
@@ -19,14 +20,17 @@ RUN = {
     "docs/kafka/migration.md": "tests/cluster/test_migrate_live.py::test_each_group_reads_each_record_once",
     "docs/monitoring/logging.md": REFERENCE,
     "docs/operations/backup-and-restore.md": GUIDE + "backup_and_restore",  # and tests/cluster/test_backup.py
+    "docs/operations/bad-records.md": STANDBY + "bad_records",
     "docs/operations/cluster-file.md": "tests/cluster/test_apply_rollouts.py::test_the_page",
     "docs/operations/full-disk.md": GUIDE + "full_disk",
     "docs/operations/growing-and-shrinking.md": GUIDE + "growing_and_shrinking",
     "docs/operations/installation.md": GUIDE + "installation",
+    "docs/operations/lost-site.md": STANDBY + "lost_site",
     "docs/operations/lost-zookeeper.md": GUIDE + "lost_zookeeper",
     "docs/operations/moving-partitions.md": GUIDE + "moving_partitions",
     "docs/operations/processes.md": GUIDE + "processes",
     "docs/operations/replacing-a-broker.md": GUIDE + "replacing_a_broker",
+    "docs/operations/standby.md": STANDBY + "standby",
     "docs/operations/storage-recovery.md": GUIDE + "storage_recovery",  # and tests/tiering/test_recoveries.py
     "docs/operations/rolling-restart.md": GUIDE + "rolling_restart",
     "docs/operations/tiered-storage.md": "tests/tiering/test_switches.py::test_the_set_up_of_the_manual",

@@ -98,6 +98,10 @@ def test_commands_parse(page: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPa
     """Each is a command with options that it has, and nothing is missing; files need not be there."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("ODRADEK_BOOTSTRAP_SERVERS", "127.0.0.1:9092")
+    monkeypatch.setenv("ODRADEK_PROFILES", "profiles.toml")
+    Path("profiles.toml").write_text(
+        "".join(f'{it}.bootstrap-server = "127.0.0.1:9092"\n' for it in ("main", "standby"))
+    )
     wrong = []
     for line in commands_in(page):
         words = [re.sub(r"^<.*>$", "x", word) for word in shlex.split(line)[1:] if word != "..."]
