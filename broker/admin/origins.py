@@ -35,6 +35,10 @@ def _only_successor_differs(present: Origin, wanted: Origin) -> bool:
     return present._replace(successor=wanted.successor) == wanted
 
 
+def _ends_the_move(present: Origin, wanted: Origin) -> bool:
+    return present._replace(is_early=False) == wanted
+
+
 def _has_same_origin(present: Origin, wanted: Origin) -> bool:
     return present.topic_id == wanted.topic_id
 
@@ -49,6 +53,7 @@ _CHANGES: Final[Mapping[tuple[str, str], Callable[[Origin, Origin], bool]]] = {
     (_FILLING, _NO_COPY): _always,
     (_FILLING, _FILLING): _has_same_origin,
     (_FILLING, _OPEN): _has_same_origin,
+    (_OPEN, _OPEN): _ends_the_move,
     (_OPEN, _CLOSED): _only_successor_differs,
     (_CLOSED, _NO_COPY): _only_successor_differs,
     (_CLOSED, _OPEN): _only_successor_differs,

@@ -6,7 +6,8 @@ A group that has members refuses a commit that does not name one of them.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import NamedTuple
+from contextlib import suppress
+from typing import Any, NamedTuple
 
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
 from odradek.network.protocol.audit_tags import BY_OPERATOR
@@ -16,12 +17,18 @@ from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
-from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
+from odradek.network.protocol.messages.offset_fetch import (
+    OffsetFetchRequest,
+    OffsetFetchRequestGroup,
+    OffsetFetchRequestTopic,
+)
 
 Place = tuple[str, int]
 """A topic and the number of a partition."""
 
 _ONE_GROUP = 7  # later versions of OffsetFetch name several groups in another way
+_BY_NAME = 9  # later ones name topics by their ids
+_GROUPS_PER_REQUEST = 200
 
 
 class Committed(NamedTuple):
@@ -62,11 +69,37 @@ def fetch_offsets(
     answer = client.call_coordinator(group, GROUP_COORDINATOR, request, timeout_ms, max_version=_ONE_GROUP)
     if answer.error_code:
         raise ApiError(ErrorCode.of(answer.error_code), f"cannot fetch the offsets of group {group}")
+    return _committed(answer.topics)
+
+
+def fetch_many_offsets(
+    client: ClusterClient, coordinators: Mapping[str, int], timeout_ms: int | None = None
+) -> dict[str, dict[Place, Committed]]:
+    """All offsets of these groups, with few requests to their coordinators.
+
+    A group is left out if it is refused or has moved, or if its broker fails or is older than Kafka 3.0.
+    """
+    by_broker: dict[int, list[OffsetFetchRequestGroup]] = {}
+    for name, broker in coordinators.items():
+        by_broker.setdefault(broker, []).append(OffsetFetchRequestGroup(group_id=name, topics=None))
+    found: dict[str, dict[Place, Committed]] = {}
+    for broker, groups in by_broker.items():
+        with suppress(ApiError, OSError):
+            if client.versions(broker)[OffsetFetchRequest.API_KEY][1] <= _ONE_GROUP:
+                continue
+            for first in range(0, len(groups), _GROUPS_PER_REQUEST):
+                request = OffsetFetchRequest(groups=groups[first : first + _GROUPS_PER_REQUEST])
+                answers = client.call_broker(broker, request, timeout_ms, max_version=_BY_NAME).groups
+                found |= {each.group_id: _committed(each.topics) for each in answers if not each.error_code}
+    return found
+
+
+def _committed(topics: Iterable[Any]) -> dict[Place, Committed]:
     return {
         (topic.name, each.partition_index): Committed(
             ErrorCode.of(each.error_code), each.committed_offset, each.metadata or ""
         )
-        for topic in answer.topics
+        for topic in topics
         for each in topic.partitions
     }
 

@@ -52,6 +52,8 @@ class Origin(NamedTuple):
     """What the topic had in common with other topics before this copy, the latest first."""
     successor: bytes | None = None
     """For a closed topic, the id of the topic that takes the records of its producers instead."""
+    is_early: bool = False
+    """Whether the move that opened it had more of its cluster to bring. Brokers of 0.13.0 forget this."""
 
     @property
     def is_filling(self) -> bool:
@@ -99,6 +101,7 @@ class TopicOrigin(Struct):
     new_starts: list[int] = array(int64, tag=1)
     earlier: list[TopicAncestor] = array(TopicAncestor, tag=2)
     successor: bytes = uuid(tag=3)
+    is_early: bool = boolean(tag=4)
 
     @classmethod
     def of(cls, topic: str, origin: Origin | None) -> TopicOrigin:
@@ -108,6 +111,7 @@ class TopicOrigin(Struct):
         found.checked_ends, found.new_starts = list(origin.checked_ends), list(origin.new_starts)
         found.earlier = [TopicAncestor(topic_id=each.topic_id, ends=list(each.ends)) for each in origin.earlier]
         found.may_lack, found.successor = origin.may_lack, origin.successor or ZERO_UUID
+        found.is_early = origin.is_early
         if origin.ends is not None:
             found.ends = list(origin.ends)
         return found
@@ -125,6 +129,7 @@ class TopicOrigin(Struct):
             tuple(self.new_starts),
             tuple(Ancestor(each.topic_id, tuple(each.ends)) for each in self.earlier),
             None if self.successor == ZERO_UUID else self.successor,
+            self.is_early,
         )
 
 

@@ -7,11 +7,11 @@ from collections.abc import Callable, Collection, Iterable
 from typing import TYPE_CHECKING, TypeVar
 
 from odradek.client.admin.acls import list_acls
-from odradek.client.admin.configs import configured_groups
 from odradek.client.admin.quotas import DEFAULT_ENTITY, list_quotas
 from odradek.client.admin.topics import REGISTRY_TOPICS
 from odradek.client.admin.users import list_users
 from odradek.client.errors import CommandError
+from odradek.client.groups.listing import configured_groups
 from odradek.cluster_file.edits import DENIALS, Findings, Site, plain_error
 from odradek.cluster_file.model import AclRule, Declaration, QuotaEntity, Secret, TopicSpec, UserSpec, variable_stem
 from odradek.cluster_file.sections.configs import NO_GROUP_CONFIGS, overrides, portable_configs, read_configs

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Collection, Container, Iterable, Mapping
 from typing import NamedTuple
 
 from odradek.client.admin.permissions import DESCRIBE, authorized_operations
 from odradek.client.errors import CommandError
 from odradek.client.groups.bookkeeping import is_bookkeeping
+from odradek.client.groups.listing import Listing, list_groups
 from odradek.client.groups.share_offsets import progress_of, set_start_offsets, start_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
-from odradek.network.client.group_offsets import Place, commit_offsets, fetch_offsets
+from odradek.network.client.group_offsets import Committed, Place, commit_offsets, fetch_many_offsets, fetch_offsets
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.list_groups import ListedGroup, ListGroupsRequest
 
 FAILURES = (ApiError, OSError, CommandError, UnsupportedVersion)
 UNDESCRIBED = "the positions of groups that this login may not describe, if there are any"
@@ -31,24 +31,18 @@ Positions = dict[Place, tuple[int, str]]
 """The offsets of a group, each with the metadata that was committed beside it."""
 
 
-def list_groups(client: ClusterClient) -> tuple[dict[Group, ListedGroup], list[str]]:
+def survey_groups(client: ClusterClient) -> tuple[Listing, list[str]]:
     """Return the groups that the brokers list, and what may be missing. Raises ApiError and OSError."""
-    groups: dict[Group, ListedGroup] = {}
-    lacks = []
-    if not authorized_operations(client, [])[0] & 1 << DESCRIBE:
-        lacks.append(UNDESCRIBED)
-    metadata = client.metadata([_OFFSETS])
-    if any(each.leader < 0 for each in metadata.topics[_OFFSETS].partitions.values()):
+    lacks = [] if authorized_operations(client, [])[0] & 1 << DESCRIBE else [UNDESCRIBED]
+    if any(each.leader < 0 for each in client.metadata([_OFFSETS]).topics[_OFFSETS].partitions.values()):
         lacks.append(f"some groups, because a partition of {_OFFSETS} has no leader")
-    for broker in metadata.brokers:
-        try:
-            listed = client.call_broker(broker, ListGroupsRequest(), _TIMEOUT_MS)
-            if listed.error_code:
-                raise ApiError(ErrorCode.of(listed.error_code))
-            groups |= {Group(each.group_id, each.protocol_type == "share"): each for each in listed.groups}
-        except FAILURES as error:
-            lacks.append(f"the groups of broker {broker}: {error}")
-    return groups, lacks
+    listing = list_groups(client, timeout_ms=_TIMEOUT_MS)
+    return listing, lacks + [f"the groups of broker {broker}: {error}" for broker, error in listing.failures.items()]
+
+
+def groups_in(listing: Listing) -> set[Group]:
+    """Return the listed groups."""
+    return {Group(name, each.protocol_type == "share") for name, each in listing.groups.items()}
 
 
 def read_groups(client: ClusterClient, known: Iterable[Group] = ()) -> tuple[dict[Group, Positions], list[str]]:
@@ -56,17 +50,25 @@ def read_groups(client: ClusterClient, known: Iterable[Group] = ()) -> tuple[dic
 
     The ``known`` groups are asked for by name, because no broker lists a group whose coordinator is down.
     """
-    groups, lacks = list_groups(client)
-    found, unread = read_positions(client, {*groups, *known})
+    listing, lacks = survey_groups(client)
+    found, unread = read_positions(client, groups_in(listing).union(known), listing.coordinators)
     return found, lacks + unread
 
 
-def read_positions(client: ClusterClient, groups: Iterable[Group]) -> tuple[dict[Group, Positions], list[str]]:
-    """Return the positions of those groups that can be read, and what cannot."""
+def read_positions(
+    client: ClusterClient, groups: Collection[Group], coordinators: Mapping[str, int]
+) -> tuple[dict[Group, Positions], list[str]]:
+    """Return the positions of those groups that can be read, and what cannot.
+
+    The groups whose `coordinators` are known are read together. The others and refused ones are read alone.
+    """
+    plain = {each.name: coordinators[each.name] for each in groups if not each.is_share and each.name in coordinators}
+    together = fetch_many_offsets(client, plain, _TIMEOUT_MS)
     found, lacks = {}, []
     for group in sorted(groups):
         try:
-            found[group] = positions_of(client, group)
+            offsets = None if group.is_share else together.get(group.name)
+            found[group] = positions_of(client, group) if offsets is None else _positions_in(offsets)
         except FAILURES as error:
             lacks.append(f"the current positions of group {group.name}: {reason_of(error)}")
     return found, lacks
@@ -92,7 +94,10 @@ def positions_of(client: ClusterClient, group: Group) -> Positions:
     """Return a group's positions. The markers of Spark's sink are none, and only an exact copy may get them."""
     if group.is_share:
         return {place: (offset, "") for place, offset in start_offsets(progress_of(client, group.name)).items()}
-    found = fetch_offsets(client, group.name, timeout_ms=_TIMEOUT_MS)
+    return _positions_in(fetch_offsets(client, group.name, timeout_ms=_TIMEOUT_MS))
+
+
+def _positions_in(found: Mapping[Place, Committed]) -> Positions:
     if any(is_bookkeeping(each.metadata) for each in found.values()):
         return {}
     return {place: (each.offset, each.metadata) for place, each in found.items() if each.offset >= 0}

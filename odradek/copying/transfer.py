@@ -175,7 +175,7 @@ class Transfer:
             plan.hold({each.topic for each in wanted.markers} & plan.admitted, problem)
         return plan
 
-    def open(self, plan: Plan, *, may_lack: bool) -> dict[str, str]:
+    def open(self, plan: Plan, *, may_lack: bool, is_early: bool = False) -> dict[str, str]:
         """Open the topics in which the last comparison has found no difference. Returns why the others are not open."""
         openings, sources, now_ms = {}, {}, self.client.clock.wall_ms()
         for name in sorted(plan.admitted - plan.differences.keys()):
@@ -184,7 +184,7 @@ class Transfer:
             earlier = opened_history(ours.origin, ours.topic_id, theirs.ends, theirs.origin.history)
             complete_ms = min(now_ms, plan.wanted.taken_ms)
             origin = Origin(theirs.topic_id, theirs.ends, complete_ms, (), may_lack, theirs.new_starts, earlier)
-            openings[here] = Opening(origin, ours.written)
+            openings[here] = Opening(origin._replace(is_early=is_early), ours.written)
         failures = {sources[here]: reason for here, reason in open_copies(self.client, openings).items()}
         return plan.refused | plan.differences | failures
 

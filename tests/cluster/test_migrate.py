@@ -149,9 +149,11 @@ def test_a_topic_fails_alone(move):
     acl = f"acls add --principal User:other --topic {denied} --operation read"
     assert run(*acl.split(), "-b", move.old.bootstrap).code == 0
     done = move.run(*options, "--finish")
-    assert (done.code, move.is_open(good), move.is_open(overtaken), move.is_open(recreated)) == (1, True, False, False)
+    assert (done.code, move.is_open(good), move.is_open(overtaken), move.is_open(recreated)) == (1, True, True, False)
+    assert f"{overtaken}-0 lost the offsets 10 to 11" in done.err
+    assert (wire.list_offset(move.new.brokers[0], overtaken, -2).offset, move.end(overtaken)) == (12, 15)
     assert sorted(name for name in (*topics, "absent") if f"topic {name} is not moved" in done.err) == sorted(
-        [overtaken, recreated, denied, taken, "absent"]
+        [recreated, denied, taken, "absent"]
     )
     with move.new.client() as client:
         assert settings_of(client, taken).own == {"retention.ms": "9999999"}

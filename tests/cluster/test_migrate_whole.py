@@ -135,6 +135,31 @@ def test_a_right_that_is_revoked_after_the_cutover_does_not_return(move):
     assert acls_of(move.new, f"User:{topic}") == []
 
 
+@pytest.mark.parametrize("first", [(), ("--topic", "orders")], ids=["at once", "in stages"])
+def test_a_repeated_finish_of_a_cluster_brings_nothing_back_unasked(fresh, first):
+    for name in ("orders", "erased"):
+        fresh.topic(1, name)
+    grant = "--principal User:former --group billing --operation read"
+    administer(fresh.old, f"acls add {grant}")
+    fresh.ok("--finish", *first)
+    fresh.ok("--finish")
+    administer(fresh.new, f"acls remove {grant} --force")
+    fresh.new.delete_topic("erased")
+    refused = fresh.refused("pass --allow-risky", "--finish").err
+    assert ("revoked on the target" in refused, "deleted on purpose" in refused) == (True, True)
+    assert (acls_of(fresh.new, "User:former"), topics_of(fresh.new)) == ([], {"orders"})
+
+
+def test_a_finish_that_has_failed_for_a_topic_is_repeated_without_an_option(fresh):
+    denial = f"--principal User:other --topic {fresh.topic(1, 'secret')} --operation read"
+    fresh.topic(1, "orders")
+    administer(fresh.old, f"acls add {denial}")
+    fresh.refused("topic secret is not moved", "--finish")
+    usable(fresh.old, "secret")
+    fresh.ok("--finish")
+    assert (fresh.is_open("secret"), fresh.end("secret")) == (True, 1)
+
+
 def test_a_refused_topic_gets_neither_acls_nor_schemas(fresh, tmp_path):
     move = fresh
     for name in ("shop.taken", "shop.good"):
@@ -180,7 +205,7 @@ def test_a_topic_that_the_login_cannot_see_is_named(fresh):
     fresh.topic(1, "_schemas")
     administer(fresh.old, "acls add --principal User:other --topic _schemas --operation read")
     fresh.refused("has a schema registry", *options, "--exclude", "secret")
-    fresh.ok(*options, "--exclude", "secret", "--no-schemas")
+    fresh.ok(*options, "--exclude", "secret", "--no-schemas", "--allow-risky")  # for the new grant
     fresh.ok("--finish", "--topic", "ord*")
 
 

@@ -146,6 +146,18 @@ def test_an_interrupted_switch_is_given_up_or_finished(move, tmp_path):
     assert accepts(move.old, topic)
 
 
+def test_a_switch_that_is_given_up_at_its_last_step_leaves_one_side_open(move):
+    topic, real = move.topic(), Transfer.open
+
+    def give_up_first(*arguments, **options):
+        move.ok("--topic", topic, "--give-up")
+        return real(*arguments, **options)
+
+    with mock.patch.object(Transfer, "open", give_up_first):
+        move.refused("had to be closed at the source again", "--topic", topic, *SWITCH)
+    assert (accepts(move.old, topic), accepts(move.new, topic)) == (False, True)
+
+
 def test_a_cutover_is_repeated_after_a_rehearsal(move):
     topic = move.topic(100)
     commit(move.old, topic, topic, 40)
@@ -154,11 +166,13 @@ def test_a_cutover_is_repeated_after_a_rehearsal(move):
     with member(move.new, topic, topic):
         pass
     commit(move.new, topic, topic, 100)
+    commit(move.new, f"{topic}-rehearsed", topic, 100)
     move.write(topic, 50)
     assert move.run("--topic", topic, "--reclaim").code == 2
     assert (move.run("--topic", topic, "--finish", "--reclaim").code, move.is_open(topic)) == (130, True)
     move.ok("--topic", topic, "--finish", "--reclaim", "--force")
     assert (move.end(topic), committed(move.new, topic, topic)[0], id_of(move.new, topic)) == (150, 40, copy_id)
+    assert committed(move.new, f"{topic}-rehearsed", topic)[0] == -1
 
 
 def test_the_way_back_after_a_failover_saves_what_the_standby_never_had(move):

@@ -5,7 +5,7 @@ import json
 import pytest
 
 import odradek
-from odradek.copying.groups import list_groups
+from odradek.copying.groups import groups_in, survey_groups
 from odradek.copying.markers import commit_write_markers, read_write_markers
 from odradek.copying.settings import settings_of
 from odradek.copying.subjects import Subjects, import_subjects, read_subjects
@@ -109,7 +109,7 @@ def test_sparks_markers_name_the_copy(old, new, clients):
     for group, offsets in committed.items():
         commit_offsets(source, group, offsets)
     commit_offsets(target, "odradek-w-1", marker(8, copy))
-    markers, lacks = read_write_markers(source, list_groups(source)[0], {"written": origin})
+    markers, lacks = read_write_markers(source, groups_in(survey_groups(source)[0]), {"written": origin})
     assert (lacks, commit_write_markers(target, markers, {"written": copy})) == ([], [])
     found = [{place: each[1:] for place, each in fetch_offsets(target, group).items()} for group in committed]
     assert found == [of_driver, marker(7, copy), marker(8, copy), {}, {}]

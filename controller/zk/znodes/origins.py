@@ -105,5 +105,6 @@ def _decode(data: bytes | None, version: int) -> OriginZnode:
         tuple(checked_ints(value.get("new_starts", []), "new_starts")),
         tuple(earlier),
         bytes.fromhex(value["successor"]) if value.get("successor") else None,
+        bool(value.get("is_early")),
     )
     return OriginZnode(origin, bytes.fromhex(value["copy_id"]), version)

@@ -19,6 +19,7 @@ from odradek.log.deletion.retention import (
     sync_start_for_deletion,
 )
 from odradek.log.errors import OffsetMovedError
+from odradek.log.partition.filling import is_filling
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.producer_replay import producer_snapshot_at
 from odradek.log.remote.intent import load_intent
@@ -123,7 +124,7 @@ def apply_total_retention(
     config, now_ms = log.config, log.env.clock.wall_ms()
     if not (config.remote_storage_enable and config.delete) or max(config.retention_bytes, config.retention_ms) < 0:
         return False
-    if not leadership.is_current():
+    if is_filling(log) or not leadership.is_current():
         return False
     # Until the leader's task has aligned it, the manifest may describe other records at the same offsets.
     uploaded = () if manifest is None else manifest.segments[: manifest.position_of(verified_end(manifest, log))]

@@ -139,7 +139,8 @@ def _registry(client: ClusterClient, wanted: Inventory, terms: Terms) -> Registr
 
 def _introduce(plan: Plan, restorable: Restorable, *, dry_run: bool) -> None:
     """Say what will not be as it was, and for a dry run all that would change."""
-    left_out = [each for each in restorable.left_out if each.name in plan.admitted]
+    admitted = plan.admitted
+    left_out = [each for each in restorable.left_out if each.name in admitted]
     for name in map(plan.terms.name_of, plan.topics_that_are(Standing.DONE)):
         warn(f"topic {name} was restored from this run before, and stays as it is, with any newer records")
     for text in (*restorable.notes, *(f"the cluster lacks {each}" for each in plan.lacks.values())):

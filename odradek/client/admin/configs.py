@@ -6,7 +6,6 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.incremental_alter_configs import (
@@ -67,20 +66,6 @@ def alter_many_configs(
     response = client.call_any(IncrementalAlterConfigsRequest(resources=resources, validate_only=validate_only))
     results = {(it.resource_type, it.resource_name): (it.error_code, it.error_message) for it in response.responses}
     return [results[each] for each in changes]
-
-
-def configured_groups(client: ClusterClient) -> set[str]:
-    """The groups that may have configs: those that exist, and with the features of Kafka 4 also all that have some."""
-    # Only here: producers and consumers import this module too, and a message class is slow to build.
-    from odradek.network.protocol.messages.list_client_metrics_resources import ListClientMetricsResourcesRequest
-    from odradek.network.protocol.messages.list_groups import ListGroupsRequest
-
-    found = {it.group_id for each in client.brokers() for it in client.call_broker(each, ListGroupsRequest()).groups}
-    try:
-        response = client.call_any(ListClientMetricsResourcesRequest(), max_version=1)
-    except UnsupportedVersion:
-        return found
-    return found | {each.name for each in response.client_metrics_resources if each.resource_type == GROUP_RESOURCE}
 
 
 def _resource(kind: int, name: str, changes: Iterable[tuple[str, str | None]]) -> AlterConfigsResource:

@@ -236,8 +236,11 @@ class CatalogWriter:
         for entry in runs:
             try:
                 needed.update(file.key(partition) for partition, file in read_run(self._store, entry).files())
-            except (NotFound, Damaged):  # its files are unknown, and can still be read by hand
-                return
+            except (NotFound, Damaged) as error:
+                raise CommandError(
+                    f"--keep has deleted no file, because it cannot tell which ones run {entry.number} needs: {error}; "
+                    "put its description back, or begin a new backup in another place"
+                ) from None
         unneeded = (
             key
             for prefix in (_RUNS, _UNFINISHED, RECORDS)

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from odradek.client.errors import CommandError
 from odradek.copying.backup.catalog import RunEntry, read_run, readable_runs
+from odradek.copying.backup.keeping import HOLD_DAYS
 from odradek.copying.backup.losses import continues, find_losses
 from odradek.copying.backup.runs import SavedRun
 from odradek.copying.selection import Selection
@@ -15,6 +16,7 @@ from odradek.reporting.plurals import first_few
 
 _RUNS_OF_OTHERS = 20
 """How many runs of other clusters a new cluster is compared with."""
+_RECENT_MS = HOLD_DAYS * 86_400_000
 
 
 def choose_run(store: Store, runs: Sequence[RunEntry], selection: Selection, until_ms: int | None) -> RunEntry:
@@ -93,10 +95,8 @@ def _about_the_cluster(
     if others and not (chosen.is_restored or was_restored(store, complete[::-1], chosen, run)):
         lost = others[0]
         return lost, f"run {chosen.number} is of another cluster than run {lost.number}, which was not restored to it"
-    if not chosen.size and (
-        full := next((each for each in earlier if each.size and chosen.selection in (each.selection, None)), None)
-    ):
-        return full, f"run {chosen.number} has no records, but run {full.number} has"
+    if full := _before_a_new_start(store, chosen, run, earlier):
+        return full, f"run {chosen.number} has no records of the topics that run {full.number} has"
     own = [each for each in reversed(complete) if each.cluster_id == chosen.cluster_id]
     if chosen.selection is not None:  # the last of each other selection stands for it
         own = list({each.selection: each for each in own if each.selection != chosen.selection}.values())
@@ -104,4 +104,15 @@ def _about_the_cluster(
         left_out = other.contents - run.contents - chosen.failures.keys()
         if names := sorted(name for name in left_out if name in selection and name not in (chosen.selection or ())):
             return entry, f"run {chosen.number} lacks {first_few(names)}, which run {entry.number} has"
+    return None
+
+
+def _before_a_new_start(store: Store, chosen: RunEntry, run: SavedRun, earlier: Iterable[RunEntry]) -> RunEntry | None:
+    """Return a much larger run of which the chosen one continues nothing, as on a replacement with the same id."""
+    larger = (each for each in earlier if each.size > 2 * chosen.size and chosen.selection in (each.selection, None))
+    recent = (each for each in larger if not chosen.size or chosen.created_ms - each.created_ms < _RECENT_MS)
+    for entry, other in readable_runs(store, (replace(each, only=None) for each in recent)):
+        pairs = ((run.topics.get(name), each) for name, each in other.topics.items() if each.size)
+        if not any(now and now.size and continues(now, then) for now, then in pairs):
+            return entry
     return None

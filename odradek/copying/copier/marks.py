@@ -5,7 +5,7 @@ The functions return the topics that fail, with the reasons, and raise CommandEr
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import starmap, zip_longest
 from typing import NamedTuple
@@ -107,11 +107,15 @@ def open_copies(client: ClusterClient, openings: Mapping[str, Opening]) -> dict[
 
 @contextmanager
 def closing_topics(
-    client: ClusterClient, origins: Mapping[str, Origin], successors: Mapping[str, bytes], wait_ms: int
+    client: ClusterClient,
+    origins: Mapping[str, Origin],
+    successors: Mapping[str, bytes],
+    wait_ms: int,
+    taken_over: Callable[[], Collection[str]] = set,
 ) -> Iterator[None]:
     """Close the topics that have these origins, and wait until their transactions have ended.
 
-    If that or the block fails, those that were open are opened again.
+    If that or the block fails, those that were open are opened again, unless their successors have `taken_over`.
     """
     were_open = {name: each for name, each in origins.items() if each.is_open}
     try:
@@ -122,7 +126,8 @@ def closing_topics(
         yield
     except (Exception, KeyboardInterrupt) as error:
         try:
-            refused = list(write_origins(client, were_open))
+            taken = taken_over()
+            refused = list(write_origins(client, {name: it for name, it in were_open.items() if name not in taken}))
         except (CommandError, ApiError, OSError):
             refused = list(were_open)
         if refused:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing
 
 from odradek.copying.copier.sides import BatchMark, Source, TopicFailure
@@ -65,11 +65,13 @@ def is_same_batch(copied: BatchMark, original: BatchMark | None, is_compacted: b
     return copied[:2] == original[:2] and (is_thinned or copied.max_timestamp == original.max_timestamp)
 
 
-def has_deleted_keys(source: Source, copy: Source, partition: TopicPartition, copied: range) -> bool | None:
+def has_deleted_keys(
+    source: Source, copy: Source, partition: TopicPartition, copied: range, throttle: Callable[[int], object]
+) -> bool | None:
     """Return whether the copy has a value for a key that the source has no more. None if that cannot be told."""
     live: dict[int, int] = {}
     try:
-        for offset, key, has_value in _keys(copy, partition, copied):
+        for offset, key, has_value in _keys(copy, partition, copied, throttle):
             if not has_value:
                 live.pop(hash(key), None)
             elif len(live) < _MOST_KEYS:
@@ -83,7 +85,7 @@ def has_deleted_keys(source: Source, copy: Source, partition: TopicPartition, co
             if isinstance(topic, TopicFailure):
                 return None
             start, end = topic.starts[partition.partition], topic.ends[partition.partition]
-            for _, key, _ in _keys(source, partition, range(max(position, start), end)) if live else ():
+            for _, key, _ in _keys(source, partition, range(max(position, start), end), throttle) if live else ():
                 live.pop(hash(key), None)
             position = end
     except (_Unreadable, LogError):
@@ -112,8 +114,12 @@ def keys_in(data: Buffer) -> Iterator[tuple[int, bytes | None, bool]]:
         yield from iter_keys(batch, STORED_DECOMPRESSION_LIMIT)
 
 
-def _keys(source: Source, partition: TopicPartition, offsets: range) -> Iterator[tuple[int, bytes | None, bool]]:
-    return (each for data in _batches(source, partition, offsets) for each in keys_in(data) if each[1] is not None)
+def _keys(
+    source: Source, partition: TopicPartition, offsets: range, throttle: Callable[[int], object]
+) -> Iterator[tuple[int, bytes | None, bool]]:
+    for data in _batches(source, partition, offsets):
+        throttle(len(data))
+        yield from (each for each in keys_in(data) if each[1] is not None)
 
 
 def _batches(source: Source, partition: TopicPartition, offsets: range) -> Iterator[bytearray]:

@@ -209,7 +209,10 @@ class Copier:
                 self._break(partition, Staleness("begins earlier at the source than before", is_rewritten=True))
             elif start > reached and not cursor.is_empty:
                 problem = f"lost the offsets {reached} to {start - 1} at the source before they were copied"
-                self._break(partition, Staleness(problem))
+                if self._target.keeps_earlier_copies:
+                    self._outdate(partition, Staleness(problem))
+                else:  # it follows the source's start, and so has nothing that could stay
+                    self._warn(f"{partition} {problem}")
 
     def _compare(self, partitions: Iterable[TopicPartition]) -> None:
         """Check that the source still has the last batch of each, unless it has deleted those offsets."""
@@ -236,8 +239,8 @@ class Copier:
         for partition in sorted(doubted):
             if (cursor := self._cursors.get(partition)) and partition.topic not in self._stale:
                 copied = range(cursor.start, cursor.end)
-                verdict = has_deleted_keys(self._source, self._target.as_source(), partition, copied)
-                if verdict or (verdict is None and (self._target.keeps_earlier_copies or self._is_late(partition))):
+                verdict = has_deleted_keys(self._source, self._target.as_source(), partition, copied, self._throttle)
+                if verdict or (verdict is None and self._is_late(partition)):
                     for each in doubted:  # all at once, or each would cost a pass
                         if each.topic == partition.topic:
                             self._outdate(each, _MISSED)

@@ -89,6 +89,9 @@ class Plan:
     """What the target lacks and this command cannot bring, under a word for its kind."""
     notes: list[str] = field(default_factory=list)
     """The other differences that stay."""
+    is_after_cutover: bool = False
+    """Whether the whole cluster has moved before. What the target lacks may then have been removed."""
+    _holds_all: bool = False
 
     @property
     def admitted(self) -> set[str]:
@@ -107,7 +110,8 @@ class Plan:
     def show(self, drifts: Iterable[Drift], topics: Collection[str] | None = None) -> None:
         """Add changes that these topics need before they open; by default, all."""
         self.drifts += (drifts := list(drifts))
-        if drifts:
+        if drifts and not self._holds_all:
+            self._holds_all = topics is None
             self.hold(self.standings if topics is None else topics, f"the target still lacks this: {drifts[0]}")
 
     def hold(self, topics: Iterable[str], reason: str) -> None:
@@ -118,5 +122,5 @@ class Plan:
 
     def accept(self, kind: str, name: str, what: str, risk: str) -> None:
         """Add a difference that stays, and that needs a confirmation before the topics open."""
-        if self.terms.opens and self.admitted:
+        if self.terms.opens and any(each is not Standing.DONE for each in self.standings.values()):
             self.drifts.append(Drift(kind, name, what, "", "", risk))

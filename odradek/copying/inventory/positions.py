@@ -1,6 +1,7 @@
 """Compares the groups' positions of two inventories.
 
-A restore sets the run's positions. So does a move for a topic that has been open on the target before. Otherwise:
+A restore sets the run's positions. So does a move for a topic that has been open on the target before, where
+it also removes the positions that the source lacks. Otherwise:
 
 | On the target, the group | Its position there |
 |---|---|
@@ -19,6 +20,8 @@ from odradek.copying.inventory.model import KAFKA4
 from odradek.copying.inventory.plan import Plan, Standing
 from odradek.reporting.plurals import counted
 
+_NONE = (-1, "")
+"""A committed offset of -1 is no position."""
 _BEHIND = (
     "it has been opened on the target, but group {} has read further in it at the source; move the group with "
     "`odradek groups reset-offsets`, or leave the topic out"
@@ -28,7 +31,10 @@ _BEHIND = (
 def compare_positions(plan: Plan) -> None:
     """Add the positions to set in the admitted topics, and the groups that are in the way."""
     terms = plan.terms
-    for group, positions in sorted(within(plan.wanted.groups, plan.admitted - terms.names.keys()).items()):
+    wanted = within(plan.wanted.groups, plan.admitted - terms.names.keys())
+    for group, removals in _left_over(plan).items():
+        wanted[group] = removals | wanted.get(group, {})
+    for group, positions in sorted(wanted.items()):
         if group.is_share and KAFKA4 not in plan.present.features:
             continue
         changes, topics = _changes(plan, group, positions), _topics(positions)
@@ -44,6 +50,13 @@ def compare_positions(plan: Plan) -> None:
         elif refusal is not None:
             plan.notes.append(f"{refusal}, which keeps {', '.join(topics)} from opening")
             plan.hold(topics, f"{refusal}; correct that and repeat the command, or pass --allow-risky")
+
+
+def _left_over(plan: Plan) -> dict[Group, Positions]:
+    """Return a removal of each position in the topics that have been open, unless the source's are not all known."""
+    refilled = {name for name in plan.admitted & plan.present.topics.keys() if plan.present.topics[name].is_refilled}
+    held = {} if plan.wanted.unread_groups else within(plan.present.groups, refilled)
+    return {group: dict.fromkeys(own, _NONE) for group, own in held.items() if not group.is_share}
 
 
 def refuse_overtaken(plan: Plan) -> None:
@@ -65,7 +78,7 @@ def _changes(plan: Plan, group: Group, positions: Positions) -> Positions:
         theirs, ours, number = plan.wanted.topics[place[0]], plan.present.topics.get(place[0]), place[1]
         if number >= len(theirs.ends):
             continue
-        lowest = theirs.starts[number] if group.is_share else 0
+        lowest = theirs.starts[number] if group.is_share else -1
         wanted = (min(max(offset, lowest), (theirs.new_starts or theirs.ends)[number]), metadata)
         held = present.get(place)
         if held == wanted:

@@ -13,7 +13,7 @@ from odradek.client.cures import describe
 from odradek.client.groups.view import view
 from odradek.client.placement.machines import machine_count
 from odradek.cluster_file.export import read_cluster
-from odradek.copying.groups import FAILURES, Group, list_groups, read_positions
+from odradek.copying.groups import FAILURES, Group, groups_in, read_positions, survey_groups
 from odradek.copying.inventory.model import KAFKA4, STREAMS_GROUPS, Capacity, Inventory, TopicState
 from odradek.copying.markers import read_write_markers
 from odradek.copying.offsets import HIGH_WATERMARK, STABLE_END, START, failure_text, offsets_at, partitions_of
@@ -49,10 +49,11 @@ def read_progress(
     without a leader is waited for as by `offsets_at`. With `is_at_rest`, a marker in a transaction cannot be read.
     """
     taken_ms = client.clock.wall_ms()
-    listed, lacks = list_groups(client)
-    groups, unread = read_positions(client, {*listed, *known})
+    listing, lacks = survey_groups(client)
+    listed = listing.groups
+    groups, unread = read_positions(client, groups_in(listing).union(known), listing.coordinators)
     ids = {name: each.topic_id for name, each in _all_topics(client).items() if name in selection}
-    markers, unread_markers = read_write_markers(client, listed, ids, stable=is_at_rest)
+    markers, unread_markers = read_write_markers(client, groups_in(listing), ids, stable=is_at_rest)
     present = _all_topics(client)  # again, because a topic that has just been created may have results
     names = selection.among(present)
     topics, failures = _topics(client, {name: present[name] for name in names & present.keys()}, patience_ms)
@@ -66,8 +67,8 @@ def read_progress(
         topics,
         present.keys(),
         groups,
-        {group.name for group, each in listed.items() if _has_members(client, each)},
-        {group.name for group, each in listed.items() if each.protocol_type},
+        {name for name, each in listed.items() if _has_members(client, each)},
+        {name for name, each in listed.items() if each.protocol_type},
         markers,
         features={feature for each in listed.values() if (feature := _FEATURES_OF_GROUPS.get(each.group_type.lower()))},
         unread_topics=failures,

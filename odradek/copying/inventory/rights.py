@@ -12,7 +12,7 @@ from odradek.copying.inventory.plan import Plan, Standing
 from odradek.reporting.plurals import counted, first_few
 
 _IMPLY_DESCRIBE = ("read", "write", "delete", "alter")
-_REGRANTED = "the right may have been revoked on purpose since the run was made"
+_REGRANTED = "the right may have been revoked on the target on purpose"
 
 
 class _Rules:
@@ -50,6 +50,9 @@ def compare_rights(plan: Plan) -> None:
         plan.lacks["acls"] = f"the ACLs, which cannot be read: {wanted.unread_sections[ACLS]}"
         if plan.terms.is_move:
             plan.accept("acl", "", "those of the source are unknown", "whom the source denies may get in")
+    if ACLS in present.unread_sections and (plan.terms.is_move or plan.terms.names):
+        unknown = f"those of the target are unknown: {present.unread_sections[ACLS]}"
+        plan.accept("acl", "", unknown, "somebody may read the copy who may not read the original")
     if missing and not present.has_authorizer:
         plan.lacks["authorizer"] = "the ACLs, because the target has no authorizer"
         plan.accept("acl", "", f"{counted(len(missing), 'ACL')} left out", "without an authorizer, everybody gets in")
@@ -95,10 +98,10 @@ def _missing(plan: Plan) -> Iterator[AclRule]:
 
 
 def _risky_grants(plan: Plan, missing: Collection[AclRule]) -> set[AclRule]:
-    """Return the grants of a run that somebody may have revoked on the target. A live source's are current."""
+    """Return the grants that somebody may have revoked on the target. A source's are current until the cutover."""
     grants = {rule for rule in missing if rule.permission == ALLOW}
     if plan.terms.is_move:
-        return set()
+        return grants if plan.is_after_cutover else set()
     if plan.terms.is_partial or _has_other_records(plan):
         return grants
     held, done = _Rules(plan.present.acls), set(plan.topics_that_are(Standing.DONE))

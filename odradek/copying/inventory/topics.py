@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import zip_longest
 
+from odradek.client.admin.origins import Origin
 from odradek.client.placement.machines import named
 from odradek.cluster_file.edits import Drift, Phase
 from odradek.cluster_file.model import TopicSpec
 from odradek.cluster_file.sections.configs import ConfigEdit, shown
 from odradek.cluster_file.sections.topics import TopicCreation
-from odradek.copying.inventory.model import TopicState
+from odradek.copying.inventory.model import Inventory, TopicState
 from odradek.copying.inventory.plan import Plan, Standing, Terms
 from odradek.copying.inventory.topic_settings import settings_to_set
 from odradek.copying.settings import TopicSettings
@@ -31,6 +32,8 @@ def compare_topics(plan: Plan) -> None:
     """Give each wanted topic its standing or refuse it, and add what the admitted ones lack."""
     wanted, present, terms = plan.wanted, plan.present, plan.terms
     plan.refused |= wanted.unread_topics
+    if terms.is_move and not (terms.is_partial or terms.reclaims):
+        plan.is_after_cutover = any(not each.is_early for each in open_copies_of(wanted, present))
     for name, theirs in sorted(wanted.topics.items()):
         here = terms.name_of(name)
         ours = present.topics.get(here)
@@ -48,6 +51,12 @@ def compare_topics(plan: Plan) -> None:
             _add_reclaiming(plan, name, theirs, ours)
             _add_definition(plan, name, theirs, kept)
             _add_offsets(plan, name, theirs, kept)
+
+
+def open_copies_of(wanted: Inventory, present: Inventory) -> list[Origin]:
+    """Return the origins of the target's open copies that have the names of the source's topics."""
+    origins = (each.origin for name, each in present.topics.items() if name in wanted.names)
+    return [each for each in origins if each.is_open and each.ends]
 
 
 def standing_of(theirs: TopicState, ours: TopicState | None, terms: Terms) -> Standing | str:
@@ -171,6 +180,7 @@ def _add_definition(plan: Plan, name: str, theirs: TopicState, ours: TopicState 
     if ours is None:
         shape = Drift("topic", here, "", None, f"{counted(partitions, 'partition')}, {counted(replicas, 'replica')}")
         if plan.standings[name] is Standing.MISSING:
+            shape = shape._replace(risk="it may have been deleted on purpose since the move" * plan.is_after_cutover)
             plan.add(TopicCreation(Phase.TOPICS, (shape, *drifts), spec), [name])
     elif changes:
         plan.add(ConfigEdit(Phase.CONFIGS, tuple(drifts), changes, changes), [name])

@@ -7,14 +7,15 @@ are not. So at no step do both accept records. The functions raise CommandError,
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
+from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
 
-from odradek.client.admin.origins import Origin, require_filling
+from odradek.client.admin.origins import Origin, read_origins, require_filling
 from odradek.client.errors import CommandError
 from odradek.cluster_file.edits import Drift
 from odradek.copying.copier.marks import Opening, change_origins, closing_topics, open_copies, opened_history
-from odradek.copying.groups import positions_text, within
+from odradek.copying.groups import FAILURES, positions_text, within
 from odradek.copying.inventory.model import Inventory, TopicState
 from odradek.copying.inventory.plan import Plan, Standing
 from odradek.copying.inventory.reading import read_progress
@@ -39,7 +40,7 @@ class Outcome(NamedTuple):
 def finish(migration: Migration, plan: Plan, quiet_ms: int) -> Outcome:
     """Copy the rest and open the topics, if the source stays unused for so long. Otherwise none is opened."""
     if not (names := _copy_bulk(migration, plan)):
-        return Outcome(plan.topics_that_are(Standing.DONE), plan.refused | migration.copier.failures)
+        return _conclude(migration, plan, plan.refused | migration.copier.failures)
     before = migration.read_source()
     pause(migration.source.clock, quiet_ms)
     now = migration.read_source(is_at_rest=True)
@@ -67,12 +68,25 @@ def switch(migration: Migration, plan: Plan, wait_ms: int) -> Outcome:
         raise CommandError(f"no topic was opened, because group {min(active)} has members on the target")
     migration.copy_records(names)
     origins = {name: now.topics[name].origin for name in selected}
-    with closing_topics(source, origins, {name: copies.topics[name].topic_id for name in selected}, wait_ms):
+    successors = {name: copies.topics[name].topic_id for name in selected}
+
+    def taken_over() -> set[str]:
+        """Another command may have opened them. It could not have if the target is away."""
+        with suppress(*FAILURES):
+            return {name for name, each in read_origins(target, names).items() if each.is_open}
+        return set()
+
+    with closing_topics(source, origins, successors, wait_ms, taken_over):
         now = migration.read_source(is_at_rest=True)
         result = _copy_rest(migration, now)
         still_open = [name for name in result.admitted if not now.topics[name].origin.is_closed]
         _require_all(result.refused | result.differences | dict.fromkeys(still_open, "it has just been created"))
-    return _open(migration, result)
+    outcome = _open(migration, result)
+    closed = {name for name, each in read_origins(source, outcome.opened).items() if each.is_closed}
+    if reopened := sorted(set(outcome.opened) - closed):  # a `--give-up` checks in the opposite order
+        change_origins(source, {name: now.topics[name].origin for name in reopened})
+        raise CommandError(f"{first_few(reopened)} had to be closed at the source again; repeat the command to compare")
+    return outcome
 
 
 def _copy_bulk(migration: Migration, plan: Plan) -> set[str]:
@@ -100,8 +114,17 @@ def _copy_rest(migration: Migration, now: Inventory) -> Plan:
 
 
 def _open(migration: Migration, result: Plan) -> Outcome:
-    failures = migration.transfer.open(result, may_lack=False)
-    return Outcome(result.standings.keys() - failures.keys(), failures)
+    is_early = migration.selection.is_partial or bool(result.refused or result.differences)
+    return _conclude(migration, result, migration.transfer.open(result, may_lack=False, is_early=is_early))
+
+
+def _conclude(migration: Migration, plan: Plan, failures: dict[str, str]) -> Outcome:
+    """Once the whole cluster has moved, note that in the topics that moved before the rest."""
+    if not (failures or migration.selection.is_partial):
+        origins = {name: plan.present.topics[name].origin for name in plan.topics_that_are(Standing.DONE)}
+        early = {name: each._replace(is_early=False) for name, each in origins.items() if each.is_early}
+        failures = change_origins(migration.transfer.client, early)
+    return Outcome(plan.standings.keys() - failures.keys(), failures)
 
 
 def _require_all(failures: dict[str, str]) -> None:

@@ -18,6 +18,7 @@ from odradek.copying.inventory.model import Inventory
 from odradek.copying.inventory.plan import Plan, Standing
 from odradek.copying.inventory.positions import compare_positions
 from odradek.copying.inventory.reading import as_source, read_progress, with_definitions
+from odradek.copying.inventory.topics import open_copies_of
 from odradek.copying.migration.allowances import with_allowances
 from odradek.copying.migration.reclaiming import reclaim, unrelated
 from odradek.copying.offsets import partitions_of
@@ -83,10 +84,8 @@ class Migration:
         self._require_same_source(source.metadata([]).cluster_id or "")  # the last answers may be a replacement's
         present = transfer.read_target(wanted, self.selection)
         if self._follows:  # once the target serves, its groups' rights and its quotas are no longer the source's
-            is_serving = any(
-                it.origin.is_open and it.origin.ends for name, it in present.topics.items() if name in wanted.names
-            )
-            transfer.terms = replace(transfer.terms, is_partial=self.selection.is_partial or is_serving)
+            is_partial = self.selection.is_partial or bool(open_copies_of(wanted, present))
+            transfer.terms = replace(transfer.terms, is_partial=is_partial)
         plan = transfer.plan(wanted := with_allowances(source, wanted, present, transfer.terms), present)
         if failures := unrelated(source, transfer.client, plan):
             transfer.fail(failures)
@@ -161,8 +160,8 @@ class Migration:
         for group, changes in plan.positions.items():
             held = plan.present.groups.get(group, {})
             doubtful = {at for at, new in changes.items() if at[0] in closed or held.get(at, new)[0] > new[0]}
-            current = read_positions(self.source, [group])[0].get(group, {}) if doubtful else {}
-            outdated = {at for at in doubtful if current.get(at) != plan.wanted.groups[group][at]}
+            current = read_positions(self.source, [group], {})[0].get(group, {}) if doubtful else {}
+            outdated = {at for at in doubtful if current.get(at) != plan.wanted.groups.get(group, {}).get(at)}
             if left := {at: new for at, new in changes.items() if at not in outdated}:
                 kept[group] = left
         return kept
@@ -207,6 +206,11 @@ def _about_the_selection(plan: Plan, selection: Selection) -> list[str]:
         f"the source no longer has topic {name}; `--finish --without-source --topic {name}` opens its copy"
         for name, topic in sorted(present.topics.items())
         if topic.origin.is_filling and name not in wanted.names and name not in plan.refused
+    ]
+    notes += [
+        f"topic {name} is closed on the target, and the source has deleted it; delete it on the target too"
+        for name, topic in sorted(present.topics.items())
+        if topic.origin.is_closed and name not in wanted.names
     ]
     others = {name for name in wanted.names if name not in selection and not is_internal(name)}
     here, there = within(wanted.groups, plan.admitted), within(wanted.groups, others.difference(present.names))

@@ -36,6 +36,11 @@ def signs_of_use(source: ClusterClient, before: Inventory, now: Inventory, names
             if before.topics[name].written != now.topics[name].written
         ),
         *(f"topic {name} has just been created" for name in new),
+        *(
+            f"topic {name} has been opened again"
+            for name in known
+            if before.topics[name].origin.is_closed > now.topics[name].origin.is_closed
+        ),
         *(f"topic {name} cannot be read" for name in sorted(set(names) - now.topics.keys())),
         *name_holders(source, held),
         *(f"group {group.name} is committing offsets" for group, own in groups.items() if earlier.get(group) != own),

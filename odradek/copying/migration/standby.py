@@ -89,7 +89,7 @@ class Standby:
     def status(self) -> Status:
         """It may be read from any thread."""
         plan, copied = self.plan, self._copied
-        failed = {name: reason for name, reason in copied.failures.items() if name in plan.admitted}
+        failed = {name: copied.failures[name] for name in plan.admitted.intersection(copied.failures)}
         afresh = plan.admitted & self.migration.transfer.recreated.copy()
         return Status(
             self._complete_ms.copy(), self._problems.copy(), self._lags, plan.refused | failed, afresh, plan.lacks

@@ -8,6 +8,7 @@ from typing import Any
 from odradek.broker.security.acl.bindings import ANY
 from odradek.client.admin.quotas import alter_quotas, list_quotas
 from odradek.client.errors import CommandError
+from odradek.client.groups.listing import list_groups
 from odradek.client.groups.view import view
 from odradek.client.refusals import check_code
 from odradek.dev.cluster.brokers import DevCluster
@@ -23,7 +24,6 @@ from odradek.network.protocol.messages.create_acls import AclCreation, CreateAcl
 from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
 from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
-from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from odradek.timer.clock import Clock
 from odradek.timer.polling import wait_until
 
@@ -60,11 +60,8 @@ def reset(cluster: DevCluster, security: DevSecurity | None, clock: Clock, regis
 
 
 def _delete_groups(cluster: DevCluster, client: ClusterClient, clock: Clock) -> None:
-    def listings() -> list[Any]:
-        return [client.call_broker(each, ListGroupsRequest()) for each in client.brokers()]
-
-    _wait(lambda: not any(each.error_code for each in listings()), clock, "the group coordinators did not load")
-    groups = [group for each in listings() for group in each.groups]
+    _wait(lambda: not list_groups(client).failures, clock, "the group coordinators did not load")
+    groups = list(list_groups(client).complete().values())
     with_members = sorted(each.group_id for each in groups if each.group_state not in _WITHOUT_MEMBERS)
 
     def connected() -> list[str]:

@@ -8,10 +8,10 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 
+from odradek.client.groups.listing import list_groups
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from odradek.spark_jobs.jobs.mirroring.translation import Stretch, translated
 from odradek.spark_jobs.options.read import Partition
 
@@ -29,12 +29,9 @@ _IN_USE = frozenset(
 
 def groups_of(client: ClusterClient, pattern: str) -> list[str]:
     """Groups of the whole cluster whose name matches. Raises ApiError and ConnectionFailed."""
-    found = set()
-    for broker in client.brokers():
-        answer = client.call_broker(broker, ListGroupsRequest())
-        if answer.error_code:
-            raise ApiError(ErrorCode.of(answer.error_code), f"cannot list the groups of broker {broker}")
-        found |= {each.group_id for each in answer.groups if each.protocol_type not in _WITHOUT_OFFSETS}
+    found = [
+        name for name, each in list_groups(client).complete().items() if each.protocol_type not in _WITHOUT_OFFSETS
+    ]
     return sorted(group for group in found if re.fullmatch(pattern, group))
 
 

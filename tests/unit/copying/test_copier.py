@@ -129,9 +129,16 @@ def test_markers_wait_for_the_next_records_or_the_closing():
     assert copier.ends == {FIRST: 6}
 
 
-def _overtake(log):
+@pytest.mark.parametrize("keeps_earlier_copies", [False, True])
+def test_a_copy_that_retention_has_overtaken_goes_on_with_a_warning(keeps_earlier_copies):
+    source, target, warnings = ModelSource(a=[log := log_of(3, 3)]), ModelTarget(), []
+    target.keeps_earlier_copies = keeps_earlier_copies
+    run(source, target)
     log.append(4)
     log.start = 8
+    assert not run(source, target, warn=warnings.append).failures
+    assert "a-0 lost the offsets 6 to 7 at the source" in warnings[0]
+    assert_equal(source, target)
 
 
 @pytest.mark.parametrize(
@@ -142,7 +149,6 @@ def _overtake(log):
             "a-0 was truncated at the source: it ends at 3, and the copy at 6",
         ),
         (lambda logs: logs.__setitem__(0, log_of(3, 3, 3, label="w")), "a-0 has other records at offset 3"),
-        (lambda logs: _overtake(logs[0]), "a-0 lost the offsets 6 to 7 at the source"),
     ],
 )
 @pytest.mark.parametrize("keeps_earlier_copies", [False, True])

@@ -173,6 +173,12 @@ def test_a_whole_restore_asks_after_a_narrower_run():
     assert Backup().add("ab", selected=None).add("a").chosen() == 2
 
 
+def test_a_whole_restore_asks_after_a_replacement_with_the_same_id_has_got_a_few_records():
+    heartbeats = {"h": topic(end=1), "a": topic(end=1, topic_id=b"2")}
+    assert "no records of the topics that run 1 has" in Backup().add("ab").add(heartbeats).chosen()
+    assert Backup().add("abc").add({"a": topic(start=9)}).chosen() == 2
+
+
 def test_a_whole_restore_asks_after_a_run_of_a_cluster_that_was_not_restored():
     restored = {name: topic(topic_id=b"2", copy_of=(b"1", (10,))) for name in "ab"}
     for topics in ({}, {"a": restored["a"]}, {name: topic(topic_id=b"2") for name in "ab"}):
