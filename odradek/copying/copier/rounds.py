@@ -63,6 +63,10 @@ class _Cursor:
     def is_empty(self) -> bool:
         return self.start == self.end
 
+    @property
+    def reached(self) -> int:
+        return max(self.position, self.checked_end)
+
 
 class Copier:
     """Copies the topics `names`. Those that fail move from `topics` to `failures`, with their reasons.
@@ -169,6 +173,17 @@ class Copier:
 
     def _align(self, names: Sequence[str]) -> None:
         """Describe the topics, and make sure that the source continues each partition of the target."""
+        resumed = self._prepare(unprepared := self._describe(names))
+        # Another command may have copied newer records since the source was described.
+        found = self._partitions([each.name for each in unprepared])
+        resumed += self._prepare(self._describe(sorted({it.topic for it, at, _, end in found if end < at.reached})))
+        self._check_bounds(names)
+        self._compare(resumed)
+        self._start_afresh()
+        self._move_starts(names)
+
+    def _describe(self, names: Sequence[str]) -> list[SourceTopic]:
+        """Update `topics`. Returns those that are new, or have new partitions."""
         unprepared = []
         for topic in self._source.describe(names) if names else ():
             if isinstance(topic, TopicFailure):
@@ -178,11 +193,7 @@ class Copier:
             elif not known or len(topic.ends) >= len(known.ends):  # a broker may not know new partitions yet
                 self.topics[topic.name] = topic
                 unprepared += [] if known and len(known.ends) == len(topic.ends) else [topic]
-        resumed = self._prepare(unprepared)
-        self._check_bounds(names)
-        self._compare(resumed)
-        self._start_afresh()
-        self._move_starts(names)
+        return unprepared
 
     def _prepare(self, topics: Sequence[SourceTopic]) -> list[TopicPartition]:
         """Take the target's tails. Returns the partitions that have records which this copier has not written."""
@@ -201,8 +212,7 @@ class Copier:
 
     def _check_bounds(self, names: Collection[str]) -> None:
         for partition, cursor, start, end in self._partitions(names):
-            reached = max(cursor.position, cursor.checked_end)
-            if end < reached:
+            if end < (reached := cursor.reached):
                 problem = f"was truncated at the source: it ends at {end}, and the copy at {reached}"
                 self._break(partition, Staleness(problem, is_rewritten=True))
             elif start < cursor.start and self.topics[partition.topic].topic_id == ZERO_UUID:

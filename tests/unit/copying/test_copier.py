@@ -37,6 +37,19 @@ def assert_equal(source, target, *names):
             assert (copy.start, copy.end, copy.records) == (log.start, log.end, log.records)
 
 
+def test_newer_records_that_another_copier_brings_meanwhile_are_no_truncation():
+    source, target = ModelSource(a=[log := log_of(3)]), ModelTarget()
+
+    def overtake():
+        target.step = lambda: None
+        log.append(2)
+        run(source, target)
+
+    target.step = overtake
+    assert run(source, target).failures == {}
+    assert_equal(source, target)
+
+
 @pytest.mark.parametrize("seed", sized.seeds(200))
 def test_a_copier_that_is_killed_at_any_step_goes_on(seed):
     chance = random.Random(seed)
