@@ -28,6 +28,8 @@ class Limits:
 
 
 QUICK = Limits(jvm_s=0, jvm_each_s=0, extra_s=0, spare_s=0, windows=1)
+NO_WARM_UP = Limits(jvm_s=0, jvm_each_s=0, extra_s=0, spare_s=0, windows=0)
+"""For workloads that start new processes in each round."""
 
 
 @dataclass(frozen=True)

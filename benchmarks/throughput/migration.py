@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from benchmarks.method.rounds import Found, Workloads, parser_of, report, run_rounds
 from benchmarks.method.targets import CLOCK, cpu_seconds, start_zookeeper
-from benchmarks.method.warm_up import Limits
+from benchmarks.method.warm_up import NO_WARM_UP
 from odradek.client.admin.origins import Origin, write_origins
 from odradek.client.groups.offsets import end_offsets
 from odradek.copying.copier.appender import PieceAppender
@@ -34,8 +34,6 @@ from tests.applications.packages import jars
 from tests.support.cluster import ROOT, Cluster, python_environment, running_cluster
 
 _LIMIT_S = 600
-_NO_WARM_UP = Limits(jvm_s=0, jvm_each_s=0, extra_s=0, spare_s=0, windows=0)
-"""Each round has new processes."""
 _PIECE_BYTES = 2 << 20
 _MIRROR_MAKER = """\
 clusters = old, new
@@ -157,7 +155,7 @@ def main() -> None:
             return {each.name: partial(_measure, zookeeper.connect, _TOOLS[tool], each) for each in backlogs}
 
         tools = {tool: partial(workloads, tool) for tool in options.tools.split(",")}
-        outcome = run_rounds(tools, options.rounds or (1 if options.quick else 3), options.only, _NO_WARM_UP)
+        outcome = run_rounds(tools, options.rounds or (1 if options.quick else 3), options.only, NO_WARM_UP)
     report(outcome, options.json)
 
 
