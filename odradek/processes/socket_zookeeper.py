@@ -18,7 +18,10 @@ from odradek.platform.children.program import ODRADEK
 
 
 class SocketZooKeeper:
-    """Serves once it is constructed. It ends with this process, however that ends."""
+    """Runs the embedded ZooKeeper in a child process. The constructor returns once the server is ready.
+
+    The child ends with this process, however that ends.
+    """
 
     def __init__(self, data: Path, error_type: type[Exception]) -> None:
         """Call from the main thread. Raises `error_type` if the server does not start."""

@@ -219,7 +219,11 @@ class Store:
         await self._reach(await self._write(epoch.commit, records, highest_ids))
 
     async def _save_ids(self) -> None:
-        """Another registry may have assigned the loaded ids, and no write may ever come. Reads do not wait for this."""
+        """Save the highest loaded ids in their own topic, so that none is reused if the schemas' topic is lost.
+
+        A write saves them too. But another registry may have assigned them, and this one may never get a write. Reads
+        do not wait for this.
+        """
         if self.state.highest_ids:
             try:
                 await _on(self._writing, self._ids.merge, dict(self.state.highest_ids))

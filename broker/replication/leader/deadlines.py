@@ -1,7 +1,8 @@
-"""The rule of isolation: a leader's signs, and pure functions from those and the time to its deadlines.
+"""Computes when a leader that is cut off must stop serving, so that it acknowledges few writes that will be lost.
 
-A sign says that the leader has not been replaced yet. Only ZooKeeper's silence says that it can be. With T for the
-session timeout:
+Such a leader cannot learn that it has been replaced. It relies on *signs* that it has not been yet: a fetch of an
+in-sync follower, or ZooKeeper's confirmation of its session. Only ZooKeeper's silence says that it can be replaced.
+Pure functions turn the signs and the time into three deadlines. With T for the session timeout:
 
 | from          | which is                                           | the leader                                |
 |---------------|----------------------------------------------------|-------------------------------------------|

@@ -146,7 +146,11 @@ class _Planner:
 
 
 class _StrictPlanner(_Planner):
-    """Refuses to choose between rival branches. Rivals within a branch must not make the column go to another."""
+    """Plans like `_Planner`, but raises ValueError if a column may mean either of two branches of a union.
+
+    The lenient planner finds the branches that fit. Otherwise an ambiguous union nested in the right branch would make
+    that branch look unfit, and the column would silently be written to another one.
+    """
 
     def _first_fitting(self, union: AvroType, kind: pa.DataType) -> Write:
         if len(union.members) == 1:
