@@ -82,6 +82,7 @@ nav:
       - Tiered storage: concepts/tiered-storage.md
       - Replication: concepts/replication.md
       - The controller: concepts/controller.md
+      - Safeguards: concepts/safeguards.md
       - Consumer groups: concepts/groups.md
       - Share groups: concepts/share-groups.md
       - Transactions: concepts/transactions.md
