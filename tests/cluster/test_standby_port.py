@@ -184,3 +184,14 @@ def test_only_a_whole_run_moves_the_time_in_the_metrics_file(make_cluster, tmp_p
     assert ("Run 5 has" in done.out, "--metrics-file: cannot write" in done.err) == (True, True)
     cluster.kill()
     assert create("--request-timeout-ms", 200, code=1) == (1, second)
+
+
+def test_a_backup_that_systemd_stops_has_failed(tmp_path):
+    file = tmp_path / "shop.prom"
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        silent.settimeout(TIMEOUT_S)
+        words = "backup", "create", tmp_path, "--metrics-file", file, "-b", f"127.0.0.1:{silent.getsockname()[1]}"
+        with moves.following(words, tmp_path / "output") as process, silent.accept()[0]:
+            process.terminate()
+            assert process.wait(TIMEOUT_S)
+    assert series(file.read_text(), "odradek_backup_failed") == {"shop": 1}
