@@ -14,6 +14,7 @@ from odradek.broker.coordinators.transactions.state import TransactionState
 from odradek.broker.monitoring.gauge_family import NO_VALUE
 from odradek.broker.monitoring.http.health import Health
 from odradek.broker.replication.health.stalls import StalledReplicas, add_gauges, release_brokers
+from odradek.broker.replication.late_logs import await_room
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.gates.stalled_disks import on_blocking
 from odradek.broker.requests.parking import Cause
@@ -67,6 +68,7 @@ def keep_reserves(context: BrokerContext, scheduler: Scheduler, health: Health) 
         counts_reserved_blocks=config.get_bool("odradek.disk.use.root.blocks"),
     )
     reserves.start()
+    await_room(manager, partial(context.zk.propagate_log_dir_failure, config.broker_id))
 
 
 def is_essential(topic: str, batch: RecordBatch) -> bool:

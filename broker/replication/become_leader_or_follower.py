@@ -184,8 +184,9 @@ class RoleChanges:
                     was_missing = partition.replica.only_copy is not OnlyCopy.UNAFFECTED
                     if isinstance(change, _Change) and self._withholds(part, change):
                         change, was_missing = ErrorCode.NONE, True
-                    if takes_reports and (len(state.replicas) > 1 or was_missing):
+                    if takes_reports and (len(state.replicas) > 1 or was_missing or tp in manager.returning):
                         part.asked.append(partition)
+                    manager.returning.discard(tp)
             except Exception as error:
                 errors[(topic_id, tp)] = self._take_out(tp, error)
                 continue

@@ -122,6 +122,8 @@ class ReplicaManager:
         """These are set where brokers can reach each other."""
         self.is_shutting_down = False
         self.membership = Membership()
+        self.returning: set[TopicPartition] = set()
+        """Replicas that were offline, and whose next report has the controller elect. Lock-free: single operations."""
         self._scheduler = scheduler
         self.syncs: SyncRequester = SyncRequests(log_manager, delayed, action_queue)
         self.appender = LeaderAppender(partitions, delayed, replica_metrics, action_queue)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import mmap
 import os
 import re
 import socket
@@ -49,6 +50,15 @@ def sync_file_system(path: str) -> None:
             syncfs(fd)  # not watched: it also waits for the data of other programs
         finally:
             watched_close(fd)
+
+
+def release_blocks(fd: int, positions: range) -> None:
+    """Give the whole pages in a part of a file back to its file system, if that can take them. They read as zeros."""
+    start = positions.start + -positions.start % mmap.PAGESIZE
+    size = positions.stop - positions.stop % mmap.PAGESIZE - start
+    if size > 0 and (advice := getattr(mmap, "MADV_REMOVE", None)) is not None:  # only Linux has it
+        with suppress(OSError), mmap.mmap(fd, size, offset=start) as mapping:
+            mapping.madvise(advice)
 
 
 def may_use_reserved_blocks(path: str) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import logging
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 
 from odradek.log.directory.processes import PROCESSES
 from odradek.log.errors import LogError
@@ -41,8 +41,9 @@ class StoredOffsets:
     It remembers what `file` holds, and is thread-safe. Its methods raise `StorageError`.
     """
 
-    def __init__(self, file: OffsetCheckpoint) -> None:
+    def __init__(self, file: OffsetCheckpoint, waiting: Container[TopicPartition] = ()) -> None:
         self.file = file
+        self._waiting = waiting
         self.offsets: Mapping[TopicPartition, int] = {}
         """Lock-free: replaced as a whole."""
         self._lock = TracedLock()
@@ -53,12 +54,12 @@ class StoredOffsets:
             return self.offsets
 
     def replace(self, offsets: Iterable[tuple[TopicPartition, int]]) -> None:
-        """Replace all lines of the checkpoint.
+        """Replace all lines of the checkpoint, except those of the `waiting` logs.
 
         `offsets` is read under the lock, so a generator cannot bring back what another thread has corrected.
         """
         with self._lock:
-            self._write(dict(offsets))
+            self._write({tp: at for tp, at in self.offsets.items() if tp in self._waiting} | dict(offsets))
 
     def update(self, offsets: Iterable[tuple[TopicPartition, int]]) -> None:
         """As `replace`, but the other lines stay. A missing line counts as 0."""
@@ -88,8 +89,10 @@ class DirectoryFiles:
         self.recovery_points = OffsetCheckpoint(os.path.join(path, RECOVERY_POINT_CHECKPOINT), path)
         self.log_start_offsets = OffsetCheckpoint(os.path.join(path, LOG_START_OFFSET_CHECKPOINT), path)
         self.high_watermarks = OffsetCheckpoint(os.path.join(path, HIGH_WATERMARK_CHECKPOINT), path)
-        self.stored_recovery_points = StoredOffsets(self.recovery_points)
-        self.stored_log_starts = StoredOffsets(self.log_start_offsets)
+        self.waiting: set[TopicPartition] = set()
+        """The logs that are not open, since there is no room for their recovery. Lock-free: single operations."""
+        self.stored_recovery_points = StoredOffsets(self.recovery_points, self.waiting)
+        self.stored_log_starts = StoredOffsets(self.log_start_offsets, self.waiting)
         self.had_clean_shutdown = False
         self.loading_finished = False
         self.was_locked = False

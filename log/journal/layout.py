@@ -13,7 +13,7 @@ is random, so no record's value can pass for an entry.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -70,6 +70,8 @@ class Content(NamedTuple):
     next_sequence: int
     is_damaged: bool
     """Whether entries are missing, or unreadable blocks may hide some. A torn last entry is no damage."""
+    places: Sequence[range] = ()
+    """The blocks of the live entries, as ascending positions in the file."""
 
 
 def with_checksum(data: bytes) -> bytes:
@@ -109,11 +111,11 @@ def read_journal(log_dir: str) -> Content | None:
         head = _read_head(fd) if size >= HEADS_BYTES else None
         if head is None:
             return Content(None, [], 0, is_damaged=True)
-        entries, is_readable = ({}, True) if head.is_closed else _live_entries(fd, head, size)
+        entries, places, is_readable = ({}, [], True) if head.is_closed else _live_entries(fd, head, size)
     end = max(entries, default=head.first_sequence - 1) + 1
     is_damaged = len(entries) < end - head.first_sequence or size != head.size or not is_readable
     pieces = [piece for sequence in sorted(entries) for piece in _pieces(entries.pop(sequence))]
-    return Content(head, pieces, end, is_damaged)
+    return Content(head, pieces, end, is_damaged, places)
 
 
 def _read_head(fd: int) -> Head | None:
@@ -122,12 +124,12 @@ def _read_head(fd: int) -> Head | None:
     return max(heads, key=lambda head: head.first_sequence, default=None)
 
 
-def _live_entries(fd: int, head: Head, file_size: int) -> tuple[dict[int, bytes], bool]:
-    """Return the pieces of the intact live entries by sequence number, and whether the disk could read every block.
+def _live_entries(fd: int, head: Head, file_size: int) -> tuple[dict[int, bytes], list[range], bool]:
+    """Return the intact live entries' pieces by sequence number, their places, and whether every block was readable.
 
     Every block is tried, to get past damage.
     """
-    entries, is_readable = {}, True
+    entries, places, is_readable = {}, [], True
     for chunk_start in range(HEADS_BYTES, file_size, _CHUNK_BYTES):
         chunk, unreadable = pread_around(fd, min(_CHUNK_BYTES, file_size - chunk_start), chunk_start)
         is_readable &= not unreadable
@@ -138,7 +140,8 @@ def _live_entries(fd: int, head: Head, file_size: int) -> tuple[dict[int, bytes]
                 pieces, _ = pread_around(fd, size, start)
                 if _CRC.unpack_from(chunk, at)[0] == crc32c(pieces, crc32c(chunk[at + _CRC.size : at + _ENTRY_HEADER])):
                     entries[sequence] = pieces
-    return entries, is_readable
+                    places.append(range(chunk_start + at, start + size + -(start + size) % BLOCK))
+    return entries, places, is_readable
 
 
 def _pieces(entry: bytes) -> Iterator[Piece]:

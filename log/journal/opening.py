@@ -20,6 +20,7 @@ logger = logging.getLogger("log.journal.opening")
 MAX_JOURNAL_BYTES: Final = 64 << 20
 _LEAST_BYTES: Final = HEADS_BYTES + 8 * BLOCK
 _IDS: Final = 1 << 62
+_STAT_BLOCK: Final = 512
 
 
 def journal_size(file_system_bytes: int) -> int:
@@ -31,27 +32,46 @@ def journal_size(file_system_bytes: int) -> int:
 def open_journal(
     directory: LogDir, head: Head | None, reserve_bytes: int, chance: Chance, report_failure: ReportFailure
 ) -> Journal | None:
-    """Open the replayed journal that has `head`, or create one. Returns None if none can be created.
+    """Open the replayed journal that has `head`, or create one. Returns None if there is no room for it.
 
-    `reserve_bytes` is the setting, whose space a new journal does not take. Raises `OSError`.
+    `reserve_bytes` is the setting, whose space a journal does not take. Raises `OSError`.
     """
-    head = head or _create(directory.path, reserve_bytes, chance)
-    return None if head is None else Journal(directory, head, chance.randrange(1, _IDS), report_failure)
-
-
-def _create(path: str, reserve_bytes: int, chance: Chance) -> Head | None:
+    path = directory.path
     try:
-        space = watched(fs.statvfs, path)
-        total, free = space.f_blocks * space.f_frsize, space.f_bavail * space.f_frsize
-        head = Head(chance.randrange(1, _IDS), journal_size(total), 0, is_closed=True)
-        if not total or free - head.size >= reserve_of(total, reserve_bytes):  # some file systems tell no size
-            create_journal(path, head)
-            return head
-        reason = f"its {head.size} bytes would not leave the reserve free"
+        head = _create(path, reserve_bytes, chance) if head is None else _with_blocks(path, head, reserve_bytes)
     except OSError as error:
-        reason = str(error)
-    logger.warning("%s: cannot create the journal, so each log syncs by itself until the next start: %s", path, reason)
-    return None
+        warn_of_no_journal(path, "create" if head is None else "use", str(error))
+        return None
+    return Journal(directory, head, chance.randrange(1, _IDS), report_failure)
+
+
+def warn_of_no_journal(path: str, verb: str, reason: str) -> None:
+    outcome = "each log syncs by itself until the next start"
+    logger.warning("%s: cannot %s the journal, so %s: %s", path, verb, outcome, reason)
+
+
+def _create(path: str, reserve_bytes: int, chance: Chance) -> Head:
+    space = watched(fs.statvfs, path)
+    head = Head(chance.randrange(1, _IDS), journal_size(space.f_blocks * space.f_frsize), 0, is_closed=True)
+    _require_room(path, head.size, reserve_bytes)
+    create_journal(path, head)
+    return head
+
+
+def _with_blocks(path: str, head: Head, reserve_bytes: int) -> Head:
+    """The head for a journal that may have released blocks. Unless it is closed, its first emptying writes them all."""
+    found = watched(os.stat, os.path.join(path, JOURNAL_FILE))
+    if (missing := head.size - getattr(found, "st_blocks", head.size) * _STAT_BLOCK) <= 0:
+        return head
+    _require_room(path, missing, reserve_bytes)
+    return head._replace(is_closed=False)
+
+
+def _require_room(path: str, size: int, reserve_bytes: int) -> None:
+    space = watched(fs.statvfs, path)
+    total, free = space.f_blocks * space.f_frsize, space.f_bavail * space.f_frsize
+    if total and free - size < reserve_of(total, reserve_bytes):  # some file systems tell no size
+        raise OSError(f"its {size} bytes would not leave the reserve free")
 
 
 def remove_journal(path: str) -> None:

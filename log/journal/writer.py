@@ -14,13 +14,14 @@ from functools import partial
 from itertools import count
 from typing import Final, Protocol
 
+from odradek.log.directory.file_system import release_blocks
 from odradek.log.directory.log_dir import CHECKPOINTERS, Lane, LogDir
 from odradek.log.errors import StorageError
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_range import OpenFile
 from odradek.log.files.handles import pwrite_fully, unlink_if_exists
 from odradek.log.files.spare_descriptors import open_with_spare, opened_with_spare
-from odradek.log.journal.layout import BLOCK, HEADS_BYTES, JOURNAL_FILE, Head, pack_entry, pack_heads
+from odradek.log.journal.layout import BLOCK, HEADS_BYTES, JOURNAL_FILE, Content, Head, pack_entry, pack_heads
 from odradek.log.journal.tail import TailMemory
 from odradek.platform.disk import full_sync, sync_content, watched
 from odradek.platform.files import fs
@@ -78,6 +79,16 @@ def store_head(log_dir: str, head: Head) -> None:
     with opened_with_spare(os.path.join(log_dir, JOURNAL_FILE), os.O_WRONLY) as fd:
         pwrite_fully(fd, pack_heads(head), 0)
         full_sync(fd)
+
+
+def release_unused(log_dir: str, content: Content) -> None:
+    """Give the blocks of an intact journal without a live entry back to a disk that is full. Raises `OSError`."""
+    with opened_with_spare(os.path.join(log_dir, JOURNAL_FILE), os.O_RDWR) as fd:
+        full_sync(fd)  # a killed process may have left a head that frees more than the disk's does
+        start, size = HEADS_BYTES, watched(os.fstat, fd).st_size
+        for place in (*content.places, range(size, size)):
+            release_blocks(fd, range(start, place.start))
+            start = place.stop
 
 
 class Journal:

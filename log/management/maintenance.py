@@ -180,7 +180,7 @@ class LogMaintenance:
         for log_dir, logs in self._by_dir(None):
             listed = {*log_dir.stored_recovery_points.offsets, *log_dir.stored_log_starts.offsets}
             listed.update(() if self._cleaner is None else self._cleaner.positions(log_dir.path))
-            self._forget(log_dir, listed.difference(log.topic_partition for log in logs))
+            self._forget(log_dir, listed.difference((log.topic_partition for log in logs), log_dir.waiting))
 
     def _forget(self, log_dir: LogDir, gone: set[TopicPartition]) -> None:
         if not gone:

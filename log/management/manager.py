@@ -21,12 +21,12 @@ from odradek.log.deletion.directories import DeletionQueue
 from odradek.log.directory.admission import GO, Use
 from odradek.log.directory.identity import check_distinct
 from odradek.log.directory.log_dir import LogDir
-from odradek.log.errors import InconsistentTopicIdError, StorageError
+from odradek.log.errors import InconsistentTopicIdError, LogError, StorageError
 from odradek.log.files.checkpoint import OffsetCheckpoint
 from odradek.log.files.handles import raise_descriptor_limit
 from odradek.log.files.names import DirectoryKind, current_dir_name, parse_dir_name, renamed_dir_name
 from odradek.log.files.open_file_bound import OpenFileBound, open_files_for
-from odradek.log.journal.opening import open_journal, remove_journal
+from odradek.log.journal.opening import open_journal, remove_journal, warn_of_no_journal
 from odradek.log.management.log_table import Creations, LogTable
 from odradek.log.management.maintenance import LogMaintenance
 from odradek.log.management.metrics import LogMetrics
@@ -36,6 +36,7 @@ from odradek.log.management.scrubber import Scrubber
 from odradek.log.management.settings import DEFAULT_SETTINGS, LogManagerSettings
 from odradek.log.management.sync_rounds import SyncRounds
 from odradek.log.management.topic_configs import TopicConfigs
+from odradek.log.management.waiting_logs import WaitingLogs
 from odradek.log.partition.local.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.state import ProducerStateConfig
@@ -96,8 +97,8 @@ class LogManager:
         self._producer_config = producer_config if producer_config is not None else ProducerStateConfig()
         self._metrics = LogMetrics(metrics)
         self._on_dir_failure = on_dir_failure
-        self._table = LogTable()
-        self._creations = Creations()
+        self._table, self._creations = LogTable(), Creations()
+        self._openers: dict[str, WaitingLogs] = {}
         self.cleaner: LogCleaner | None = None
         if settings.cleaner_enabled:
             # The cleaner asks for the logs under its own lock, so nothing here calls it under the table's lock.
@@ -157,7 +158,7 @@ class LogManager:
             self._open_journal(log_dir)
         review_strays(directories, StrayReview(find_assignment, self.env.chance), self.report_failure)
         self._require_live_dir()
-        for log_dir in self._locked():
+        for log_dir in (each for each in self._locked() if each.path in self._openers):
             self._load(log_dir)
         self.maintenance.forget_missing()
         self._require_live_dir()
@@ -183,9 +184,13 @@ class LogManager:
         """Replay the journal, whatever the settings are, before anything else reads a segment."""
         path, settings = log_dir.path, self.settings
         try:
-            head = replay_journal(log_dir, settings.recovery_threads_per_dir)
+            replay = replay_journal(log_dir, settings.recovery_threads_per_dir)
+            self._openers[path], head = WaitingLogs(log_dir, replay, self._open_found), replay.head
             if not settings.has_journals:
-                remove_journal(path)
+                if replay.is_done:
+                    remove_journal(path)
+            elif replay.is_short:
+                warn_of_no_journal(path, "use", "the disk is full")
             elif journal := open_journal(log_dir, head, settings.reserve_bytes, self.env.chance, self.report_failure):
                 self.env.journals[path] = journal
         except OSError as error:
@@ -195,14 +200,36 @@ class LogManager:
     def _load(self, log_dir: LogDir) -> None:
         progress = LoadProgress(log_dir.path, self.env.clock)
         self._metrics.add_progress(progress, self.settings.recovery_threads_per_dir)
+        opener = self._openers[log_dir.path]
         try:
-            logs = load_log_dir(log_dir, self.settings.recovery_threads_per_dir, self._open_found, progress)
+            logs = load_log_dir(log_dir, self.settings.recovery_threads_per_dir, opener.open, progress)
         except (OSError, StorageError) as error:
             self.report_failure(log_dir.path, f"loading logs: {error}")
             self._take_offline(log_dir.path)
             return
         for log in logs:
             self._add_loaded(log)
+        opener.announce()
+
+    def waiting(self, path: str | None = None) -> set[TopicPartition]:
+        """The partitions whose logs are not open because they wait for room, in one directory or in any."""
+        return set().union(*(each.waiting for each in self._dirs.values() if path in (None, each.path)))
+
+    def load_waiting(self, path: str) -> list[PartitionLog]:
+        """Open those waiting logs of a directory that have room now. Any other error fails the directory."""
+        loaded: list[TopicPartition] = []
+
+        def take(log: PartitionLog) -> None:
+            self._add_loaded(log)
+            self._refresh_config(log)
+            loaded.append(log.topic_partition)
+
+        try:
+            if self._dirs[path].is_online:
+                self._openers[path].retry(take)
+        except (OSError, LogError) as error:
+            self.report_failure(path, f"loading logs: {error}")
+        return [log for log in map(self.get_log, loaded) if log is not None]
 
     def _open_found(self, directory: str, options: LoadOptions) -> PartitionLog:
         topic = parse_dir_name(os.path.basename(directory))[0].topic
@@ -229,7 +256,8 @@ class LogManager:
         for log_dir in (each for each in online if each.is_online):  # one can fail while another closes
             path = log_dir.path
             try:
-                clean = self._close_logs(path, adds_threads)
+                is_whole = not log_dir.waiting
+                clean = self._close_logs(path, adds_threads) and is_whole
                 if (journal := self.env.journals.get(path)) is not None:
                     journal.close()
                 self.maintenance.checkpoint(path)
@@ -373,6 +401,8 @@ class LogManager:
         return log
 
     def _create_log(self, tp: TopicPartition, *, is_new: bool, is_future: bool, topic_id: bytes | None) -> PartitionLog:
+        if any(tp in each.waiting for each in self._dirs.values()):
+            raise StorageError(f"cannot create a log for {tp}: it has one that waits for room on its disk")
         if not is_new and self.offline_log_dirs:
             raise StorageError(f"cannot create a log for {tp}: log directories {self.offline_log_dirs} are offline")
         preferred, place = self.moves.preferred_dir(tp), self._creations.places.pop(tp, None)

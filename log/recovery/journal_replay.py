@@ -3,11 +3,13 @@
 | A log's pieces | are |
 |---|---|
 | of the open term in a directory's link, and continue its segment | written by position, and synced |
+| the same, but the disk has no room for them | written once it has; the log waits, and the journal is kept |
 | of an ended term, or of a log that is being deleted | skipped: the segments were synced, or are not needed |
 | of the open term, but the segment is gone, shorter or has other batches | not written, and the log has a known loss |
 | in no link, as after other software has used the directory | not written; reported unless the log has them |
 
 If entries are missing, each log with an open term has a known loss. A journal with anything to report is kept.
+On a full disk, the journal first gives up its unused blocks, which are the only ones that a broker can spare.
 """
 
 from __future__ import annotations
@@ -18,6 +20,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import count
 
 from odradek.log.directory.files import DirectoryFiles
@@ -29,18 +32,21 @@ from odradek.log.files.read_errors import pread_around
 from odradek.log.files.spare_descriptors import opened_with_spare
 from odradek.log.journal.layout import ANCHOR_BYTES, JOURNAL_FILE, Content, Head, Piece, read_journal
 from odradek.log.journal.link import JournalLink, read_link, write_link
-from odradek.log.journal.writer import store_head
+from odradek.log.journal.writer import release_unused, store_head
 from odradek.log.records.batch import LOG_OVERHEAD, MAGIC_OFFSET, MIN_SIZE_FOR_MAGIC
 from odradek.log.records.checksum import crc32c
 from odradek.log.recovery.last_run import read_losses, write_losses
+from odradek.log.recovery.room import CHECKPOINT_BYTES, RECOVERY_BYTES, Room, is_lack_of_room
 from odradek.log.segments.file_records import parse_batch
 from odradek.platform.disk import full_sync, watched
 from odradek.platform.files import fs
+from odradek.platform.traced_lock import TracedLock
 from odradek.reporting.plurals import counted
 
 logger = logging.getLogger("log.recovery.journal_replay")
 
 _NAMED = 10
+_CURRENT = DirectoryKind.CURRENT
 
 
 @dataclass(slots=True)
@@ -140,60 +146,147 @@ def _has_other_batch(found: memoryview, data: bytes) -> bool:
 Map = Callable[[Callable[[LinkedLog], bool], Sequence[LinkedLog]], list[bool]]
 
 
-def replay(log_dir: DirectoryFiles, map_logs: Map) -> Head | None:
-    """Apply and free a directory's journal. Returns its head, or None if no journal is left to be used.
+class Replay:
+    """Applies and frees the journal of one directory. The methods raise `OSError`."""
 
-    `map_logs` may call its function on several threads. Raises `OSError`.
-    """
-    path, content = log_dir.path, read_journal(log_dir.path)
-    plan = plan_replay(log_dir.partition_directories(), content)
-    if plan.of_other_journals:
-        logger.warning(
-            "%s: the journal of %s is missing. If their machine has lost power, they may lack their last records",
-            path, _names(plan.of_other_journals),
-        )  # fmt: skip
-    if content is None:
-        return None
-    is_damaged = content.is_damaged
-    fitted = map_logs(lambda log: _apply(log, is_partial=is_damaged), plan.linked)
-    lost = [log.directory for log, fits in zip(plan.linked, fitted, strict=True) if is_damaged or not fits]
-    left = [each[0].name for each in plan.unlinked if not is_in_segment(os.path.join(path, each[0].name), each)]
-    if lost:
-        write_losses(path, read_losses(path) | {parse_dir_name(os.path.basename(each))[0] for each in lost})
-    if applied := sum(bool(log.pieces) and fits for log, fits in zip(plan.linked, fitted, strict=True)):
-        logger.info("%s: replayed the journal into %s", path, counted(applied, "log"))
-    if content.head is None or is_damaged or lost or left:
-        reason = "is damaged" if is_damaged else "has records for logs that have been changed or removed since"
+    def __init__(self, log_dir: DirectoryFiles) -> None:
+        self.room = Room(log_dir.path)
+        self.head: Head | None = None
+        """That of the journal once it is freed. None if no journal is left to be used."""
+        self.is_short = False
+        """Whether the disk has too little room for the journal to be used in this run."""
+        self._log_dir = log_dir
+        self._is_damaged = False
+        self._waiting: dict[str, LinkedLog] = {}
+        self._finish: Callable[[], None] = lambda: None
+        self._lock = TracedLock()
+
+    @property
+    def is_done(self) -> bool:
+        """Whether no log needs the journal any more."""
+        return not self._waiting
+
+    def run(self, map_logs: Map) -> None:
+        """Apply the pieces of each log that has room. `map_logs` may call its function on several threads."""
+        path, directories = self._log_dir.path, self._log_dir.partition_directories()
+        content = read_journal(path)
+        plan = plan_replay(directories, content)
+        if plan.of_other_journals:
+            logger.warning(
+                "%s: the journal of %s is missing. If their machine has lost power, they may lack their last records",
+                path, _names(plan.of_other_journals),
+            )  # fmt: skip
+        if content is not None:
+            self._make_room(content, plan, len(directories))
+        self.room.kept = min(CHECKPOINT_BYTES, self.room.free() // 2)
+        if content is None:
+            return
+        self._is_damaged = content.is_damaged
+        fitted = map_logs(self._apply_or_wait, plan.linked)
+        lost = [log.directory for log, fits in zip(plan.linked, fitted, strict=True) if content.is_damaged or not fits]
+        left = [each[0].name for each in plan.unlinked if not is_in_segment(os.path.join(path, each[0].name), each)]
+        if lost:
+            write_losses(path, read_losses(path) | {parse_dir_name(os.path.basename(each))[0] for each in lost})
+        applied = [log for log, fits in zip(plan.linked, fitted, strict=True) if log.pieces and fits]
+        if number := len(applied) - len(self._waiting):
+            logger.info("%s: replayed the journal into %s", path, counted(number, "log"))
+        if content.head is None or content.is_damaged or lost or left:
+            self._finish = partial(self._report, [*lost, *left])
+        elif content.pieces:
+            self._finish = partial(self._free, content.head._replace(first_sequence=content.next_sequence))
+        else:
+            self.head = content.head
+        if not self._waiting:
+            self._finish()
+            return
+        self.is_short = True
+        for directory in (each for each in directories if each not in self._waiting):
+            _sync_link(directory)
+
+    def catch_up(self, directory: str) -> None:
+        """Apply the pieces of a log that has had no room, if it is one. After the last, the journal is freed."""
+        if (log := self._waiting.get(directory)) is None:
+            return
+        with self._lock:
+            self._apply(log)
+            _sync_link(directory)
+            del self._waiting[directory]
+            if not self._waiting:
+                self._finish()
+
+    def _make_room(self, content: Content, plan: ReplayPlan, logs: int) -> None:
+        """Have the journal give up its unused blocks if the disk cannot hold what this start has to write."""
+        is_clean = content.head is not None and content.head.is_closed
+        needed = CHECKPOINT_BYTES + sum(map(_growth, plan.linked)) + (0 if is_clean else logs * RECOVERY_BYTES)
+        if self.room.free() < needed and not content.is_damaged:
+            self.is_short = True
+            release_unused(self._log_dir.path, content)
+
+    def _apply_or_wait(self, log: LinkedLog) -> bool:
+        try:
+            return self._apply(log)
+        except OSError as error:
+            if not is_lack_of_room(error) or parse_dir_name(os.path.basename(log.directory))[1] is not _CURRENT:
+                raise
+        self._waiting[log.directory] = log
+        return True  # or nothing would have been written, unless the journal is damaged
+
+    def _apply(self, log: LinkedLog) -> bool:
+        """Write and sync a log's pieces, and end its term. Returns whether they all fit.
+
+        Otherwise none is written, unless the journal is damaged. Bytes that seem to be there are written too: after a
+        failed sync, they may be only in the page cache.
+        """
+        pieces = [each for each in log.pieces if _continues_segment(log.directory, each)]
+        fits = len(pieces) == len(log.pieces)
+        if pieces and (fits or self._is_damaged):
+            if growth := _growth(log):
+                self.room.require(growth)
+            _write(offset_file(log.directory, log.link.base_offset, LOG_SUFFIX), pieces)
+        if fits and not self._is_damaged:  # otherwise a repeated replay has to find the loss again
+            synced_offset = max([log.link.synced_offset, *(each.end_offset for each in pieces)])
+            write_link(log.directory, log.link._replace(synced_offset=synced_offset, is_open=False))
+        return fits
+
+    def _free(self, head: Head) -> None:
+        store_head(self._log_dir.path, head)
+        self.head = head
+
+    def _report(self, lacking: Sequence[str]) -> None:
+        path = self._log_dir.path
+        reason = "is damaged" if self._is_damaged else "has records for logs that have been changed or removed since"
         logger.error(
             "%s: the journal %s, and is kept as %s. Acknowledged records may be missing from %s",
-            path, reason, _set_aside(path), _names([*lost, *left]),
+            path, reason, _set_aside(path), _names(lacking),
         )  # fmt: skip
-        return None
-    if not content.pieces:
-        return content.head
-    store_head(path, head := content.head._replace(first_sequence=content.next_sequence))
-    return head
 
 
-def _apply(log: LinkedLog, *, is_partial: bool) -> bool:
-    """Write and sync a log's pieces, and end its term. Returns whether they all fit.
+def _growth(log: LinkedLog) -> int:
+    """The bytes by which a log's pieces would lengthen their segment."""
+    with suppress(FileNotFoundError):
+        size = watched(os.stat, offset_file(log.directory, log.link.base_offset, LOG_SUFFIX)).st_size
+        return max([size, *(each.position + len(each.data) for each in log.pieces)]) - size
+    return 0
 
-    Otherwise none is written, unless the journal `is_partial`. Bytes that seem to be there are written too: after a
-    failed sync, they may be only in the page cache.
-    """
-    pieces = [each for each in log.pieces if _continues_segment(log.directory, each)]
-    fits = len(pieces) == len(log.pieces)
-    if pieces and (fits or is_partial):
-        path = offset_file(log.directory, log.link.base_offset, LOG_SUFFIX)
-        with opened_with_spare(path, os.O_WRONLY) as fd:
-            with keeping_modified_time(path):
-                for piece in pieces:
-                    pwrite_fully(fd, piece.data, piece.position)
+
+def _write(path: str, pieces: Sequence[Piece]) -> None:
+    """Write and sync pieces. After a lack of room, the segment gives back the blocks that it has taken."""
+    with opened_with_spare(path, os.O_WRONLY) as fd, keeping_modified_time(path):
+        size = watched(os.fstat, fd).st_size
+        try:
+            for piece in pieces:
+                pwrite_fully(fd, piece.data, piece.position)
             full_sync(fd)
-    if fits and not is_partial:  # otherwise a repeated replay has to find the loss again
-        synced_offset = max([log.link.synced_offset, *(each.end_offset for each in pieces)])
-        write_link(log.directory, log.link._replace(synced_offset=synced_offset, is_open=False))
-    return fits
+        except OSError as error:
+            if is_lack_of_room(error):
+                watched(fs.ftruncate, fd, size)
+            raise
+
+
+def _sync_link(directory: str) -> None:
+    """Make the end of a term durable. While the journal is kept, a later replay would otherwise apply it again."""
+    if (link := read_link(directory)) is not None:
+        write_link(directory, link, sync=True)
 
 
 def _set_aside(log_dir: str) -> str:

@@ -125,6 +125,10 @@ def open_log(
         loaded, log_start, recovery_point, end = loader.load()
     except UnreadableError as error:  # where no check can lead past it, as in a swap file
         raise StorageError(str(error), parent) from error
+    except (OSError, StorageError):  # after a lack of room, the broker goes on
+        for segment in loader.segments:
+            segment.close_handles()
+        raise
     local = LocalLog(directory, tp, config, loader.segments, recovery_point, end, env)
     stored_id = interned(_stored_topic_id(directory, parent))
     log = PartitionLog(local, log_start, epochs, checkpoint, loader.producers, stored_id)

@@ -15,10 +15,9 @@ from odradek.log.directory.log_dir import LogDir
 from odradek.log.errors import LogError
 from odradek.log.files.checkpoint import CLEANER_CHECKPOINT, OffsetCheckpoint
 from odradek.log.files.names import LOG_SUFFIX, DirectoryKind, parse_dir_name
-from odradek.log.journal.layout import Head
 from odradek.log.partition.damage import seal_segment
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.recovery.journal_replay import replay
+from odradek.log.recovery.journal_replay import Replay
 from odradek.log.recovery.last_run import read_losses
 from odradek.log.recovery.loader import LoadOptions
 from odradek.log.topic_partition import TopicPartition
@@ -83,7 +82,8 @@ class LoadProgress:
         return f"{logs}; recovered {percent}% of {self.bytes_total} bytes"
 
 
-Open = Callable[[str, LoadOptions], PartitionLog]
+Open = Callable[[str, LoadOptions], PartitionLog | None]
+"""Returns None for a log that is left for later."""
 
 
 def load_log_dir(log_dir: LogDir, threads: int, open_one: Open, progress: LoadProgress) -> list[PartitionLog]:
@@ -108,7 +108,7 @@ def load_log_dir(log_dir: LogDir, threads: int, open_one: Open, progress: LoadPr
         logger.info("%s was not shut down cleanly: recovering its logs", log_dir.path)
         progress.bytes_total = sum(_log_bytes(directory) for directory in directories)
 
-    def load(item: tuple[int, str]) -> PartitionLog:
+    def load(item: tuple[int, str]) -> PartitionLog | None:
         number, directory = item
         tp = parse_dir_name(os.path.basename(directory))[0]
         done = 0
@@ -129,7 +129,7 @@ def load_log_dir(log_dir: LogDir, threads: int, open_one: Open, progress: LoadPr
         progress.log_done()
         return log
 
-    logs = _map(load, list(enumerate(directories)), threads, "log-recovery")
+    logs = [log for log in _map(load, list(enumerate(directories)), threads, "log-recovery") if log is not None]
     log_dir.loading_finished = True
     logger.info("loaded %d logs from %s", len(logs), log_dir.path)
     return logs
@@ -152,9 +152,11 @@ def _syncing_threads(logs: int, at_least: int) -> int:
     return max(at_least, min(_SYNCING_THREADS, logs // _LOGS_PER_THREAD))
 
 
-def replay_journal(log_dir: LogDir, threads: int) -> Head | None:
-    """`replay` a directory's journal, on more than `threads` if it has many logs. Raises `OSError`."""
-    return replay(log_dir, lambda work, logs: _map(work, logs, _syncing_threads(len(logs), threads), "log-replay"))
+def replay_journal(log_dir: LogDir, threads: int) -> Replay:
+    """Replay a directory's journal, on more than `threads` if it has many logs. Raises `OSError`."""
+    replay = Replay(log_dir)
+    replay.run(lambda work, logs: _map(work, logs, _syncing_threads(len(logs), threads), "log-replay"))
+    return replay
 
 
 def closing_threads(logs: Sequence[PartitionLog], at_least: int) -> int:

@@ -7,6 +7,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from odradek.log.recovery.last_run import LOSSES_FILE
 from odradek.network.protocol.errors import ErrorCode
 from tests.support import wire
 from tests.support.cluster import SYNCS, running_cluster
@@ -14,7 +15,7 @@ from tests.support.disks import LoopDisk, fill, small_file_system
 from tests.support.polling import eventually
 from tests.support.prerequisites import require
 from tests.support.releases import CATALOGS_RELEASE, run_from, source_of
-from tests.support.replication import IdempotentLoad, read_back, wait_in_sync
+from tests.support.replication import IdempotentLoad, read_back, seen_partitions, wait_in_sync
 
 VALUES = [b"%d" % number for number in range(100)]
 SETTINGS = {**SYNCS, "zookeeper.session.timeout.ms": "4000"}
@@ -174,3 +175,57 @@ def test_a_journal_that_the_previous_release_has_passed_over_is_kept_and_not_app
     restart(cluster, topic, broker)
     assert read_back(cluster, topic, 1) == {0: [*found, b"previous"]}
     assert "is kept as journal-0.salvaged" in broker.log_tail(200)
+
+
+def fill_up(disk):
+    """Another program takes the last block, also of those that a file system frees after a sync."""
+    for _ in range(2):
+        ballast = fill(disk.path)
+        subprocess.run(["sync", "--file-system", disk.path], check=True)
+    return ballast
+
+
+@pytest.mark.parametrize("kind", ["ext4", "xfs", "btrfs"])
+def test_a_broker_serves_reads_after_a_power_cut_although_its_disk_has_no_block_left(mount, start, kind):
+    cluster = start(disk := mount(kind=kind))
+    (broker,), topic, values = cluster.brokers, cluster.create_topic(), [os.urandom(5_000) for _ in range(100)]
+    write(broker, topic, values)
+    broker.kill()
+    disk.lose_power()
+    ballast = fill_up(disk)
+    restart(cluster, topic, broker)
+    eventually(lambda: not wire.list_offset(broker, topic, -1).error_code, "the blocks that btrfs frees later")
+    assert read_back(cluster, topic, 1) == {0: values}
+    assert broker.stop() == 0
+    ballast.unlink()
+    restart(cluster, topic, broker)
+    eventually(lambda: not wire.produce(broker, topic, wire.batch([b"more"])).error_code, "room for a write")
+    assert read_back(cluster, topic, 1) == {0: [*values, b"more"]}
+
+
+@pytest.mark.parametrize("replicas", [[0], [0, 1]], ids=["alone", "replicated"])
+def test_a_log_without_room_for_its_replay_is_offline_until_there_is_room(mount, start, replicas):
+    disk = mount()
+    cluster = start(disk, *[mount("other") for _ in replicas[1:]])
+    broker, small, large = cluster.brokers[0], *(cluster.create_topic(assignment=[each]) for each in ([0], replicas))
+    values = [os.urandom(100_000) for _ in range(20)]
+    write(broker, small)
+    write(broker, large, values)
+    broker.kill()
+    disk.lose_power()
+    (segment,) = disk.path.glob(f"0/{large}-0/*.log")
+    os.truncate(segment, len(wire.batch(values[:1])))  # the kernel may have written more
+    ballast = fill_up(disk)
+    for _ in range(2):
+        restart(cluster, small, broker)
+        assert read_back(cluster, small, 1) == {0: VALUES}
+        eventually(lambda: seen_partitions(broker, large)[0][0] == (replicas[1:] or [-1])[0], "the replica's absence")
+        assert f"no room to recover 1 log: {large}-0" in broker.log_tail(400)
+        assert broker.stop() == 0
+    restart(cluster, small, broker)
+    ballast.unlink()
+    wait_in_sync(cluster, large)
+    for other in cluster.brokers[1:]:
+        assert other.stop() == 0
+    assert read_back(cluster, large, 1) == {0: values}
+    assert not [*disk.path.glob("0/journal-*"), *disk.path.glob(f"0/{LOSSES_FILE}")]

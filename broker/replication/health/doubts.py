@@ -53,6 +53,7 @@ class Doubts:
         self._storing = {path: TracedLock() for path in logs.log_dirs}
         self._stored_losses: dict[str, set[TopicPartition]] = {}
         self._broker_epoch = -1
+        self._follows_other_release = False
         self._stored_runs: dict[str, tuple[int, dict[TopicPartition, bytes]]] = {}
         self._reassigned: dict[TopicPartition, bytes] = {}
         """The logs that this run has deleted for a reassignment, which a restore of ZooKeeper can take back."""
@@ -78,27 +79,40 @@ class Doubts:
                     self._pending[tp] = Doubt.LOST
                 elif len(metadata.replicas) > 1:  # the last run may have ended before it created a new partition's log
                     self._pending[tp] = Doubt.UNSURE
-        for log in logs.all_logs():
-            if log.is_future:
-                continue
-            tp = log.topic_partition
-            was = stopped.get(log.parent_dir, {}).get(tp)
-            doubt = _doubt_of(log, was, high_watermarks.initial(log, tp))
-            log.is_shortened = False  # the doubt stands for it from now on
-            if any(tp in lost for lost in self._stored_losses.values()):
-                doubt = Doubt.LOST
-            self._pending[tp] = doubt
-            with suppress(StorageError):  # reported: its directory goes offline
-                if history := stored_history(log):
-                    self._histories[tp] = history
-                if resumed.last_zxid is None and not log.config.remote_storage_enable:  # its manifest has the start
-                    _inherit_start(log)
-            if doubt and _is_replicated(snapshot, tp):
-                self._note_gaps(log, has_shrunk=was is not None and was.is_larger_than(log))
-            log.notes.as_loaded = None
+        self._follows_other_release = resumed.last_zxid is None
+        for log in (each for each in logs.all_logs() if not each.is_future):
+            self.judge(log, high_watermarks, snapshot, stopped.get(log.parent_dir, {}).get(log.topic_partition))
+        for tp in logs.waiting():
+            self._pending[tp] = Doubt.LOST if self._has_stored_loss(tp) else Doubt.UNSURE
         for path in logs.live_log_dirs:
             self.store_losses(path)
         _log_doubts({tp: doubt for tp, doubt in self._pending.items() if _is_replicated(snapshot, tp)})
+
+    def judge(
+        self,
+        log: PartitionLog,
+        high_watermarks: HighWatermarkCheckpoints,
+        snapshot: MetadataSnapshot,
+        was: StoppedLog | None = None,
+    ) -> None:
+        """Work out the doubt about a log that has just been loaded. `was` is what a clean stop has recorded of it."""
+        tp = log.topic_partition
+        doubt = _doubt_of(log, was, high_watermarks.initial(log, tp))
+        log.is_shortened = False  # the doubt stands for it from now on
+        if self._has_stored_loss(tp):
+            doubt = Doubt.LOST
+        self._pending[tp] = doubt
+        with suppress(StorageError):  # reported: its directory goes offline
+            if history := stored_history(log):
+                self._histories[tp] = history
+            if self._follows_other_release and not log.config.remote_storage_enable:  # its manifest has the start
+                _inherit_start(log)
+        if doubt and _is_replicated(snapshot, tp):
+            self._note_gaps(log, has_shrunk=was is not None and was.is_larger_than(log))
+        log.notes.as_loaded = None
+
+    def _has_stored_loss(self, tp: TopicPartition) -> bool:
+        return any(tp in lost for lost in self._stored_losses.values())
 
     def _note_gaps(self, log: PartitionLog, *, has_shrunk: bool) -> None:
         """Note the gaps between segments that no recorded compaction explains, or all if the log `has_shrunk`.
@@ -137,7 +151,7 @@ class Doubts:
         self._reassigned[tp] = ((log := self._logs.get_log(tp)) and log.topic_id) or b""
 
     def is_stored_loss_over(self, tp: TopicPartition) -> bool:
-        return any(tp in lost for lost in self._stored_losses.values()) and self._doubt_now(tp) is not Doubt.LOST
+        return self._has_stored_loss(tp) and self._doubt_now(tp) is not Doubt.LOST
 
     def store_losses(self, path: str) -> None:
         """Write the known losses, and the record of this run, to a log directory.
@@ -150,8 +164,9 @@ class Doubts:
             with self._partitions.state_change_lock:
                 online = self._partitions.online()
                 known = self._pending | {each.topic_partition: lasting_doubt(each.replica.state) for each in online}
+                waiting = dict.fromkeys(self._logs.waiting(path), b"")
                 logs = (log for log in self._logs.all_logs() if log.parent_dir == path)
-                had = self._reassigned | {log.topic_partition: log.topic_id or b"" for log in logs}
+                had = self._reassigned | waiting | {log.topic_partition: log.topic_id or b"" for log in logs}
             lost = {tp for tp, doubt in known.items() if doubt is Doubt.LOST}
             if path not in self._stored_losses or path not in self._logs.live_log_dirs:
                 return

@@ -62,5 +62,6 @@ class HighWatermarkCheckpoints:
                 self._log_manager.report_failure(path, str(error))
 
     def _has_log(self, tp: TopicPartition, directory: str) -> bool:
+        is_waiting = tp in self._log_manager.env.disks[directory].waiting  # first: it ends after the log is added
         logs = (self._log_manager.get_log(tp), self._log_manager.get_log(tp, is_future=True))
-        return any(log is not None and log.parent_dir == directory for log in logs)
+        return is_waiting or any(log is not None and log.parent_dir == directory for log in logs)

@@ -12,6 +12,7 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
+from odradek.log.journal import writer
 from odradek.log.partition.local import read_checks
 from tests.simulation.real.files import Directory, File, Node
 from tests.support.platforms import path_of
@@ -69,6 +70,7 @@ class Disk:
         for name in filter(partial(hasattr, os), _CALLS):
             patch(os, name, partial(self._call, name))
         patch(read_checks, "is_cached", self._is_cached)
+        patch(writer, "release_blocks", lambda fd, positions: self.pwrite(fd, bytes(len(positions)), positions.start))
 
     def _is_cached(self, fd: int, position: int, size: int) -> bool:
         if not self.evicted or (path := _path_of(fd)) not in self.evicted:

@@ -1,0 +1,90 @@
+"""The logs that a start has no room to replay or recover. They are not opened until there is room.
+
+Meanwhile their directory keeps its journal and their lines in its checkpoints, and no stop of it counts as clean.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from odradek.log.directory.log_dir import LogDir
+from odradek.log.errors import StorageError
+from odradek.log.files.names import DirectoryKind, parse_dir_name
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.recovery.journal_replay import Replay
+from odradek.log.recovery.loader import LoadOptions
+from odradek.log.recovery.room import CHECKPOINT_BYTES, is_lack_of_room
+from odradek.log.topic_partition import TopicPartition
+from odradek.reporting.plurals import counted, first_few
+
+logger = logging.getLogger("log.management.waiting_logs")
+
+BLIND_RETRY: Final = 30
+"""One of so many retries ignores the free space, which does not show a user's quota."""
+
+
+class _Attempt(NamedTuple):
+    directory: str
+    options: LoadOptions
+    free: int
+
+
+class WaitingLogs:
+    """Opens the logs of one directory, each as soon as there is room. `LogDir.waiting` names the others.
+
+    Several threads may call `open` at the start. Afterwards one at a time calls `retry`.
+    """
+
+    def __init__(self, log_dir: LogDir, replay: Replay, open_log: Callable[[str, LoadOptions], PartitionLog]) -> None:
+        self._log_dir = log_dir
+        self._replay = replay
+        self._open_log = open_log
+        self._attempts: dict[TopicPartition, _Attempt] = {}
+        self._retries = 0
+
+    def open(self, directory: str, options: LoadOptions) -> PartitionLog | None:
+        """Open a log, or return None if it has to wait. Raises what `open_log` raises for other reasons."""
+        tp, kind = parse_dir_name(os.path.basename(directory))
+        if kind is not DirectoryKind.CURRENT:
+            return self._open_log(directory, options)
+        free = 0
+        try:
+            free = self._replay.room.free()
+            self._replay.catch_up(directory)
+            if not options.clean:
+                self._replay.room.require()
+            return self._open_log(directory, options)
+        except (OSError, StorageError) as error:
+            if not (is_lack_of_room(error) and self._log_dir.is_online):
+                raise
+        again = replace(options, clean=False, on_progress=None)  # it may be half recovered
+        self._attempts[tp] = _Attempt(directory, again, free)
+        self._log_dir.waiting.add(tp)
+        return None
+
+    def announce(self) -> None:
+        if waiting := sorted(self._log_dir.waiting):
+            logger.error(
+                "the disk of log directory %s has no room to recover %s: %s. Their records are safe, and they stay "
+                "offline until there is room",
+                self._log_dir.path, counted(len(waiting), "log"), first_few(waiting),
+            )  # fmt: skip
+
+    def retry(self, take: Callable[[PartitionLog], None]) -> None:
+        """Pass the logs that have room now to `take`. Raises as `open` does.
+
+        A failed attempt may fill the disk for a moment. So it is repeated once more is free, and otherwise rarely.
+        """
+        room, self._retries = self._replay.room, self._retries + 1
+        room.kept, free = CHECKPOINT_BYTES, room.free()
+        for tp in sorted(self._log_dir.waiting):
+            directory, options, was_free = self._attempts[tp]
+            is_due = free >= was_free + CHECKPOINT_BYTES or not self._retries % BLIND_RETRY
+            if is_due and (log := self.open(directory, options)) is not None:
+                take(log)
+                self._log_dir.waiting.remove(tp)
+                logger.info("%s: recovered the log, since there is room again", tp)
