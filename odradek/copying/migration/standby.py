@@ -130,6 +130,8 @@ class Standby:
         migration, began_ms = self.migration, self.migration.source.clock.wall_ms()
         migration.copy_records(plan.admitted)
         copier = migration.copier
+        if copier.failures and not copier.topics:  # an outage that begins within a round fails its topics
+            migration.source.metadata([])
         self._copied = _Copied(copier.positions, copier.ends, dict(copier.failures))
         migration.transfer.recreated.difference_update(copier.topics)
         if not stalled(plan, copier.failures):  # a round without topics has not asked the source
