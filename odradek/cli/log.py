@@ -54,7 +54,7 @@ _LOOK_MS = 250
 
 
 class _LogPath(click.Path):
-    """On Windows, the folders of some topics can be reached only by a long path."""
+    """Converts a path to its long form on Windows, where the folders of some topics can be reached only that way."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         return super().convert(long_path(value) if IS_WINDOWS else value, param, ctx)

@@ -209,7 +209,7 @@ class _RecordType(NamedTuple):
 
 
 def _record_types(*names: str) -> Mapping[int, _RecordType]:
-    """By type number. `a_b` stands for the messages `a_b_key.ABKey` and `a_b_value.ABValue`."""
+    """Return the named record types by their numbers. `a_b` stands for `a_b_key.ABKey` and `a_b_value.ABValue`."""
     found = [_RecordType(_payload(f"{name}_key"), _payload(f"{name}_value")) for name in names]
     return {each.key.MAX_VERSION: each for each in found}
 

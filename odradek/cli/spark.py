@@ -25,7 +25,7 @@ def command(context: click.Context) -> None:
 
 
 def _running_cluster() -> tuple[str, Path | None]:
-    """Its addresses, and the file with the login of its admin."""
+    """Return the running local cluster's addresses, and the file with the login of its admin."""
     found = find(None)
     return found.servers, found.command_config
 

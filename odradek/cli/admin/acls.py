@@ -137,7 +137,7 @@ def add(
 
 
 def _filter_options(function: F) -> F:
-    """Which ACLs; what is not named is any."""
+    """Add the options that select ACLs to a command. An option that is not given matches anything."""
     for option in reversed(
         (
             click.option(

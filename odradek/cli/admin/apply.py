@@ -138,7 +138,10 @@ def _show(rollout: Rollout, unnamed: list[tuple[str, str]] | None, *, dry_run: b
 
 
 def _carry_out(rollout: Rollout) -> None:
-    """Each change is reported when it is made, so that even a killed command has said what it did."""
+    """Make the planned changes.
+
+    Each change is reported when it is made, so that even a killed command has said what it did.
+    """
     total, noted = len(rollout.drifts), len(rollout.findings.notes)
     try:
         rollout.carry_out(lambda drift: click.echo(escaped(f"done: {drift}"), err=not is_for_people()))

@@ -51,7 +51,7 @@ def _complete_key(context: click.Context, _parameter: click.Parameter, incomplet
 
 
 def _complete_assignment(context: click.Context, parameter: click.Parameter, incomplete: str) -> list[str]:
-    """As `_complete_key`, for `KEY=VALUE`."""
+    """Complete the key of a `KEY=VALUE` argument, as `_complete_key` does, and append the `=`."""
     return [f"{name}=" for name in _complete_key(context, parameter, incomplete)]
 
 
@@ -268,7 +268,10 @@ def _change(bootstrap_server: str, entity: Entity, wanted: dict[str, str | None]
 def _changes_by_process(
     client: ClusterClient, entity: Entity, wanted: Mapping[str, str | None]
 ) -> dict[Entity, _Changes]:
-    """`wanted` has the ports of the first process. Raises CommandError unless all processes can change."""
+    """Translate a machine's config changes into those of each of its processes, with the ports shifted.
+
+    `wanted` has the ports of the first process. Raises CommandError unless all processes can change.
+    """
     broker = int(entity.name or "")
     machine = machine_of(client, broker)
     if down := set(machine.brokers) - client.brokers().keys():

@@ -170,7 +170,7 @@ def _rows(text: str) -> Iterator[tuple[int, list[str], str]]:
 
 
 def _split(piece: str, delimiter: str, line: int) -> list[list[str]]:
-    """Without blanks around the fields, and without empty columns at the end."""
+    """Split CSV text into rows, without blanks around the fields and without empty columns at the end."""
     blank = f"[^\\S\\n{delimiter}]"
     trimmed = re.sub(f"({_QUOTED})|(?:(?<!{blank}){blank}++)?([{delimiter}\\n]){blank}*+", r"\1\2", f"\n{piece}\n")
     try:

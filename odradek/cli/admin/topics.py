@@ -169,7 +169,10 @@ def _facts(
 
 
 def _headline(topic: TopicMetadata, configs: dict[str, str], running: dict[TopicPartition, Ongoing]) -> str:
-    """Replicas that a reassignment is still adding do not count towards the replication factor."""
+    """Return the first line of a topic's description.
+
+    Replicas that a reassignment is still adding do not count towards the replication factor.
+    """
     adding = {tp.partition: each.adding for tp, each in running.items() if tp.topic == topic.name}
     factor = max((len(set(p.replicas) - set(adding.get(n, ()))) for n, p in topic.partitions.items()), default=0)
     topic_id = "" if topic.topic_id == ZERO_UUID else f"\tTopicId: {to_text(topic.topic_id)}"
@@ -189,7 +192,10 @@ def _line(name: str, partition: PartitionMetadata) -> str:
 
 
 def _elr_facts(partition: PartitionMetadata) -> dict[str, list[int]]:
-    """Empty where the broker does not tell, which Apache Kafka never does in Metadata."""
+    """Return a partition's eligible and last known replicas.
+
+    The result is empty where the broker does not tell, which Apache Kafka never does in Metadata.
+    """
     standing = partition.standing
     if standing is None:
         return {}

@@ -34,7 +34,10 @@ _LOOK_MS = 500
 
 
 class _ForMonitors(click.Command):
-    """Whatever keeps it from looking ends with `UNKNOWN`: 2, of a wrong command line, would be critical."""
+    """Makes a command exit with `UNKNOWN` whenever it cannot look at the cluster.
+
+    The usual code for a wrong command line is 2, which a monitor would take for critical.
+    """
 
     def make_context(self, *arguments: Any, **options: Any) -> click.Context:
         with _unknown():

@@ -88,7 +88,7 @@ class CriticalError(CommandError):
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """From when on something is worth a warning or worse; percentages."""
+    """Holds the thresholds of the health check's warnings and critical findings. Disk use and skew are percentages."""
 
     disk_warning: int
     disk_critical: int
@@ -421,7 +421,10 @@ def _remedies(disk: Disk) -> str:
 
 
 def _outside_by_remedy(picture: Picture) -> dict[str, list[str]]:
-    """A directory with another topic id is dispensable only if a replica with the right id leads the partition."""
+    """Group the replica directories that stay out of their ISRs by the text of their remedy.
+
+    A directory with another topic id is dispensable only if a replica with the right id leads the partition.
+    """
     leaders = {tp: each.leader for tp, each in picture.partitions.items()}
     outside = {(broker, TopicPartition(each.topic, each.partition)): each for broker, each in picture.outside}
     found: dict[str, list[str]] = {}

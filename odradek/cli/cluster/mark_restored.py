@@ -18,7 +18,7 @@ from odradek.timer.polling import wait_until
 
 
 def mark_restored(connect: str | None, directory: Path | None, config_file: Path | None, wait_ms: int | None) -> None:
-    """Raises `CommandError`."""
+    """Mark ZooKeeper as restored once no broker is registered, and print the result. Raises `CommandError`."""
     if (connect and directory) or not (connect or directory or config_file):
         raise CommandError("specify --zookeeper-config, or one of --zookeeper and --zookeeper-dir", exit_code=2)
     try:

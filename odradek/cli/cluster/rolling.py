@@ -65,7 +65,7 @@ def main(bootstrap_server: str, only: tuple[int, ...], own_data: bool, wait_ms: 
 
 
 def _await(bootstrap_server: str, brokers: int, wait_ms: int) -> None:
-    """All run and all is in sync. Full disks and the remote store are no reason to stop half-way."""
+    """Wait until all brokers run and are in sync. Full disks and the remote store are no reason to stop half-way."""
     limits = ["--disk-warning", "101", "--disk-critical", "101", "--brokers", str(brokers)]
     health = [sys.executable, "-m", "odradek", "cluster", "health", "-b", bootstrap_server, *limits]
     _run([*health, "--ignore-tiering", "--wait-ms", str(wait_ms)])

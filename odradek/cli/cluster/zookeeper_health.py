@@ -40,7 +40,7 @@ class Ensemble:
 
     @classmethod
     def of(cls, connect: str | None, config_file: Path | None) -> Ensemble:
-        """Raises `CommandError`."""
+        """Find the servers and their TLS settings from a connect string or a config file. Raises `CommandError`."""
         # Without these options, the command needs neither kazoo nor the broker's configuration.
         from odradek.cli.connection.zookeeper_session import FAILURES, servers_and_tls
 
@@ -85,7 +85,7 @@ class Ensemble:
 
 
 def _addresses(host: str) -> list[str]:
-    """Only one family counts, because the addresses of the other belong to the same servers."""
+    """Resolve a host to its addresses of one family, because those of the other belong to the same servers."""
     try:
         found = ipv4_first(socket.getaddrinfo(host, None, type=socket.SOCK_STREAM))
     except OSError:
@@ -106,7 +106,10 @@ def _state(name: str, response: str) -> ServerState:
 
 
 def _compared(states: list[ServerState]) -> list[ServerState]:
-    """A server can be content, and yet belong to another ensemble than the others, or to none."""
+    """Add the problems that only a comparison of the servers shows.
+
+    A server can report no problem, and yet belong to another ensemble than the others, or to none.
+    """
     problems: dict[str | None, str] = {}
     if len(states) > 1:
         problems["standalone"] = "is standalone, outside the quorum; check the server lines of its zoo.cfg"
@@ -116,7 +119,10 @@ def _compared(states: list[ServerState]) -> list[ServerState]:
 
 
 def zookeeper_findings(states: Sequence[ServerState]) -> list[Finding]:
-    """A server serves only within a quorum, so one is enough to show that there is a quorum."""
+    """Return a finding for each server with a problem, which is critical only if no server serves.
+
+    A server serves only within a quorum, so one is enough to show that there is a quorum.
+    """
     severity = Severity.CRITICAL if all(each.problem for each in states) else Severity.WARNING
     return [Finding(severity, f"ZooKeeper server {each.server} {each.problem}") for each in states if each.problem]
 

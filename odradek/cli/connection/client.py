@@ -39,15 +39,16 @@ TOPIC_PATIENCE_MS = 3_000
 
 
 def bootstrap_option(function: F) -> F:
-    """`servers_option`, and the options of `output`."""
+    """Add the options of `servers_option` and `output_option` to a command."""
     return output_option(servers_option(function))
 
 
 def servers_option(function: F) -> F:
-    """``--bootstrap-server host:port[,host:port]``, else what `profiles` says; with it goes ``--command-config FILE``.
+    """Add the options that name a cluster and its client settings to a command.
 
-    Every command that talks to a cluster gets its address here and its client from `cluster`, which finds the rest in
-    the context.
+    The address is ``--bootstrap-server host:port[,host:port]``, or else what `profiles` says; with it goes
+    ``--command-config FILE``. Every command that talks to a cluster gets its address here and its client from
+    `cluster`, which finds the rest in the context.
     """
     function = click.option(
         "--profile",

@@ -59,7 +59,7 @@ def _java_name(key: str) -> str:
 
 @dataclass(frozen=True)
 class ClientSettings:
-    """`given` is from `-X`. `source` names the file in messages."""
+    """Holds the settings of a client file, and those `given` by `-X` on top. `source` names the file in messages."""
 
     given: Mapping[str, str] = field(default_factory=dict, repr=False)
     of_file: Mapping[str, str] = field(default_factory=dict, repr=False)
@@ -128,7 +128,10 @@ class ClientSettings:
             warn(f"this command ignores the client settings {', '.join(ignored)}")
 
     def _as_default(self, context: click.Context, key: str, meaning: keys.AsOption) -> bool:
-        """False if the command has no such option, or does not take the key from a file."""
+        """Make a client setting the default of the option that means the same.
+
+        Returns False if the command has no such option, or does not take the key from a file.
+        """
         option = next((each for each in context.command.params if meaning.option in each.opts), None)
         if option is None or not (meaning.from_file or key in self.given):
             return False
@@ -167,7 +170,7 @@ def _parameters(context: click.Context) -> set[str | None]:
 
 
 def _command_name(context: click.Context) -> str:
-    """Such as `bench produce`."""
+    """Return the command's name with that of its group, such as `bench produce`."""
     parent = context.parent
     group = f"{parent.command.name} " if parent is not None and parent.parent is not None else ""
     return f"{group}{context.command.name}"

@@ -18,7 +18,10 @@ class LocalBroker(NamedTuple):
 
 
 def local_broker() -> LocalBroker | None:
-    """None outside the image, in a container without a broker, and for a user who cannot read the file."""
+    """Read the description of this container's broker.
+
+    Returns None outside the image, in a container without a broker, and for a user who cannot read the file.
+    """
     try:
         return LocalBroker(**json.loads(Path(os.environ[VARIABLE]).read_bytes()))
     except (KeyError, OSError):
@@ -26,7 +29,7 @@ def local_broker() -> LocalBroker | None:
 
 
 def reachable(servers: str) -> str:
-    """Without protocols, and with the container's own listener in place of the one that it has for the host."""
+    """Return the addresses without protocols, and with the container's own listener in place of that for the host."""
     addresses = [each.rpartition("://")[2].strip() for each in servers.split(",")]
     local = local_broker()
     return local.address if local and set(addresses) & set(local.for_the_host) else ",".join(addresses)

@@ -32,7 +32,10 @@ def is_outcome_unknown() -> bool:
 
 
 def _retry_reports_otherwise(request: Any) -> bool:
-    """Requests that read, or that set a value, get the same response each time."""
+    """Whether a retry of a request that has already taken effect would get another response.
+
+    Requests that read, or that set a value, get the same response each time.
+    """
     match request.API_KEY:
         case ApiKey.DELETE_TOPICS | ApiKey.DELETE_ACLS | ApiKey.ELECT_LEADERS:
             return True

@@ -25,7 +25,7 @@ def no_brokers(wanted: Collection[int], running: Collection[int]) -> str | None:
 
 
 def check_targets(client: ClusterClient, wanted: Collection[int]) -> None:
-    """For brokers that shall hold replicas. Raises CommandError with those that do not run."""
+    """Check that the brokers which shall hold replicas are running. Raises CommandError with those that are not."""
     missing = sorted(set(wanted) - client.brokers().keys())
     if missing:
         raise CommandError(f"these brokers are not running: {_ids(missing)}; start them, or choose other brokers")

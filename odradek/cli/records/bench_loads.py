@@ -30,7 +30,7 @@ _DIGITS = 1_000
 
 
 class Latencies:
-    """Microseconds, kept to three digits: at most some thousands of different values, whatever comes."""
+    """Counts latencies in microseconds, kept to three digits, so that it holds at most some thousands of values."""
 
     def __init__(self) -> None:
         self._counts: Counter[int] = Counter()
@@ -51,7 +51,7 @@ class Latencies:
 
     @property
     def mean_ms(self) -> float:
-        """0 without any."""
+        """The mean latency, or 0 if there is none."""
         return self._total_us / self.count / 1000 if self.count else 0.0
 
     @property
@@ -68,7 +68,7 @@ class Latencies:
         return 0.0
 
     def facts(self) -> dict[str, float]:
-        """As the perf tools show them."""
+        """Return the mean, the maximum and the percentiles that Kafka's perf tools show."""
         return {
             "avg": round(self.mean_ms, 3),
             "max": self.max_ms,
@@ -190,7 +190,7 @@ class ProduceLoad:
         self.records += batch.count
 
     def facts(self) -> dict[str, object]:
-        """For programs; latencies in milliseconds."""
+        """Return the results for JSON or YAML output, with latencies in milliseconds."""
         seconds = max(1, self._ended_ns - self._started_ns) / 1e9
         return {
             "topic": self._topic,
@@ -237,7 +237,10 @@ class ConsumeLoad:
         self.bytes = 0
 
     def run(self, records: int, timeout_ms: int, interval_ms: int, max_ms: int, tell: Callable[[str], None]) -> None:
-        """Until so many records came or more, none for `timeout_ms`, or `max_ms` are over. Raises CommandError."""
+        """Consume until at least `records` have come, none has come for `timeout_ms`, or `max_ms` are over.
+
+        Raises CommandError.
+        """
         self._started_ns = self._ended_ns = self._active_ns = told_ns = self._clock.monotonic_ns()
         told_records = told_bytes = 0
         with contextlib.closing(self._read()) as polls:
@@ -284,7 +287,7 @@ class ConsumeLoad:
         return found.end, count or None
 
     def facts(self) -> dict[str, object]:
-        """For programs; latencies in milliseconds."""
+        """Return the results for JSON or YAML output, with latencies in milliseconds."""
         seconds = max(1, self._ended_ns - self._started_ns) / 1e9
         return {
             "topic": self._topic,

@@ -94,7 +94,7 @@ def _timestamp(text: str) -> int:
 
 
 class _Rule:
-    """Topics by a regular expression, and ranges of their partitions, open at the end that is None."""
+    """Selects topics by a regular expression, and ranges of their partitions. An end that is None is open."""
 
     def __init__(self, topic: str, partitions: str | None) -> None:
         try:

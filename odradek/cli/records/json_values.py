@@ -123,7 +123,7 @@ def _after(blank: re.Pattern[str], text: str, position: int) -> int:
 
 
 def check_json_lines(path: Path) -> None:
-    """Raises CommandError for a `.json` file that would be sent as fragments. Its first MiB shows its layout."""
+    """Raise CommandError for a `.json` file that would be sent as fragments. Its first MiB shows its layout."""
     if path.suffix.lower() != ".json" or not path.is_file():
         return
     number = 1

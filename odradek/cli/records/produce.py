@@ -39,7 +39,7 @@ class _Command(click.Command):
     allow_extra_args = True
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Words after the topic are refused with the command line that was probably meant."""
+        """Parse the arguments, and refuse words after the topic with the command line that was probably meant."""
         rest = super().parse_args(ctx, args)
         if rest and not ctx.resilient_parsing:
             line = f"odradek produce {shlex.quote(ctx.params['topic'])}"

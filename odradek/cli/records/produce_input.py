@@ -54,7 +54,7 @@ class BadLine(Exception):
 
 
 class LongLine(BadLine):
-    """`LineReader.unread` has its beginning."""
+    """A line exceeds `MAX_LINE_BYTES`. `LineReader.unread` has its beginning."""
 
 
 class LineReader:
@@ -272,7 +272,10 @@ def kept_partition(field: object, count: int) -> int:
 
 
 def _part(text: str, record: dict[str, Any], name: str, encode: Encode | None) -> bytes | None:
-    """Without a schema, a number, boolean, array or object is stored as it is written, so no digit changes."""
+    """Return the bytes for the member `name` of a JSON record.
+
+    Without a schema, a number, boolean, array or object is stored as it is written, so no digit changes.
+    """
     field = record.get(name)
     if encode is not None or field is None or isinstance(field, str) or _is_binary(field):
         return _data(field, name, encode)

@@ -59,7 +59,7 @@ def given_options(options: Mapping[str, Any]) -> set[str]:
 
 
 def check_range(options: Mapping[str, Any], *exclusive: tuple[str, str]) -> None:
-    """Raises CommandError for options that contradict each other, including the command's own `exclusive` pairs."""
+    """Raise CommandError for options that contradict each other, including the command's own `exclusive` pairs."""
     given = given_options(options)
     if "offset" in given and ("partition" not in given or "from_beginning" in given):
         raise CommandError("--offset requires --partition and cannot be combined with --from-beginning", exit_code=2)

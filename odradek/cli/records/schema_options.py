@@ -87,7 +87,7 @@ def encoding_options(command: _Command) -> _Command:
 
 
 def decoders() -> tuple[Decode | None, Decode | None]:
-    """For the key and the value; None for a part that is not decoded. Raises CommandError."""
+    """Return the decoders of the key and the value, or None for a part that is not decoded. Raises CommandError."""
     wanted = given("decode") or ("value" if _is_on_command_line("schema_registry") else None)
     if wanted is None:
         _refuse_unused("--schema-registry or --decode")
@@ -112,9 +112,9 @@ def decoders() -> tuple[Decode | None, Decode | None]:
 
 
 def encoders(topic: str) -> tuple[Encoder | None, Encoder | None]:
-    """For the key and the value; None for a part without a schema. Fetches or registers the schemas.
+    """Return the encoders of the key and the value, or None for a part without a schema.
 
-    Raises CommandError.
+    It fetches or registers the schemas. Raises CommandError.
     """
     options = {part: _schema_option(part) for part in _PARTS}
     if not any(options.values()):

@@ -112,7 +112,10 @@ class Sender:
         self._wait()
 
     def attend(self) -> None:
-        """While the input is slow, the time for retries must not pass unused."""
+        """Wait for the batches in flight if they have been unattended for a while.
+
+        While the input is slow, the time for retries must not pass unused.
+        """
         if self._sending and self._clock.monotonic_ms() - self._sent_ms >= _UNATTENDED_MS:
             self._wait()
 
@@ -155,7 +158,10 @@ class Sender:
 
 
 def _producer(client: ClusterClient, acks: int, on_stored: Callable[[TopicPartition, Batch, int], None]) -> Producer:
-    """Idempotent with acks=all, unless there is no producer id: without ZooKeeper, producing still works."""
+    """Create the command's producer, which is idempotent with acks=all.
+
+    If it gets no producer id, it goes without, so that producing still works without ZooKeeper.
+    """
 
     def log(level: int, text: str) -> None:
         if level >= logging.WARNING:

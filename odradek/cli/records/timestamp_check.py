@@ -45,7 +45,10 @@ class TimestampCheck:
 
     @cached_property
     def _retention_ms(self) -> int | None:
-        """None if records do not expire by their own timestamps, or the configs may not or cannot be read."""
+        """The topic's retention time, if records expire by their own timestamps.
+
+        It is None if they do not, or if the configs may not or cannot be read.
+        """
         retention, policy = (self._configs.get(key, "") for key in ("retention.ms", "cleanup.policy"))
         return int(retention) if retention.isdecimal() and "delete" in policy and not self.are_replaced else None
 

@@ -21,7 +21,10 @@ _WORK = "change the replication factor"
 
 @dataclass(frozen=True)
 class FactorChanger:
-    """Its methods raise CommandError, ApiError and OSError. `factors` has the new factor of each topic."""
+    """Checks and carries out changes of the replication factor.
+
+    In its methods, `factors` has the new factor of each topic. They raise CommandError, ApiError and OSError.
+    """
 
     client: ClusterClient
     throttle: int | None = None

@@ -76,7 +76,10 @@ def directories_of(
 
 
 def held_back_on(client: ClusterClient, broker: int, timeout_ms: int = TIMEOUT_MS) -> HeldBack:
-    """It is empty for Apache Kafka. Raises like `directories_of`."""
+    """Ask a broker what it knows about replicas outside the ISR, such as the compactions that they hold back.
+
+    The result is empty for Apache Kafka. Raises like `directories_of`.
+    """
     response = client.call_broker(broker, DescribeLogDirsRequest(topics=[], unknown_tags=MARK), timeout_ms)
     check_code(response.error_code, None, f"log directories of broker {broker}")
     return carried(response, HeldBack) or HeldBack()

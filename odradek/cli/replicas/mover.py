@@ -148,5 +148,8 @@ class Mover:
 
 
 def _has_room_to_grow(disk: FileSystem, taken: int, more: int) -> bool:
-    """Partitions grow while they are copied, so only a single one may take more than half of the room."""
+    """Whether a disk has room for `more` bytes beside those `taken`.
+
+    Partitions grow while they are copied, so only a single one may take more than half of the room.
+    """
     return taken + more <= (disk.room / 2 if taken else disk.room)

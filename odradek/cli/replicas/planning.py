@@ -13,7 +13,7 @@ from odradek.network.client.cluster_client import ClusterClient
 
 
 def require_holders(found: Placements, assignment: Replicas, work: str) -> None:
-    """Raises CommandError unless every broker of the assignment is running."""
+    """Check that every broker of the assignment is running. Raises CommandError otherwise."""
     if down := {each for replicas in assignment.values() for each in replicas} - found.metadata.brokers.keys():
         raise CommandError(f"cannot {work} without {named(down)}; start or decommission what is not running")
 

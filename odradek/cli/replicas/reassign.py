@@ -392,7 +392,7 @@ def _status(target: list[int], replicas: list[int] | None, running: Ongoing | No
 
 
 def _wait_for_directories(client: ClusterClient, chosen: directories.Directories) -> None:
-    """Until every replica is in its directory. Raises CommandError when the time is over."""
+    """Wait until every replica is in its directory. Raises CommandError when the time is over."""
 
     def waiting() -> list[directories.Replica]:
         there = directories.places(client, chosen)
@@ -410,7 +410,7 @@ def _brokers(wanted: dict[TopicPartition, list[int]]) -> set[int]:
 
 
 def _check_presence(client: ClusterClient, wanted: dict[TopicPartition, list[int]]) -> None:
-    """Raises CommandError with partitions and brokers of a plan that are not there."""
+    """Check that a plan's partitions and brokers exist. Raises CommandError with all that do not."""
     problems = []
     try:
         current_replicas(client, wanted)

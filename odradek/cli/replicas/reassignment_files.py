@@ -88,7 +88,7 @@ def to_json(replicas: Mapping[TopicPartition, Sequence[int]]) -> str:
 
 
 def names(partitions: Iterable[TopicPartition]) -> str:
-    """Partitions for a person."""
+    """Format partitions as a sorted list for a message."""
     return ", ".join(map(str, sorted(partitions)))
 
 

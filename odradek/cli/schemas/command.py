@@ -62,7 +62,7 @@ def _file_options(function: _F) -> _F:
 
 
 def _not_empty(_: click.Context, __: click.Parameter, value: str | None) -> str | None:
-    """An empty subject would address the whole registry."""
+    """Refuse an empty subject, which would address the whole registry."""
     if value == "":
         raise click.BadParameter("it must not be empty")
     return value

@@ -65,7 +65,10 @@ def _cluster_at(servers: str) -> RunningCluster | None:
 
 
 def _login(settings: Mapping[str, str]) -> dict[str, str]:
-    """Empty unless the settings have a SASL user and password. The connection to the brokers reports their errors."""
+    """Return the SASL user and password of the settings, or nothing if they lack them.
+
+    The connection to the brokers reports the settings' errors.
+    """
     with contextlib.suppress(KeyError, ValueError):
         options = parse_single(with_java_keys(settings)["sasl.jaas.config"]).options
         return {"user": options["username"], "password": options["password"]}

@@ -15,7 +15,7 @@ from odradek.schemas.registry.subjects import subject_and_version
 
 
 def read_schema(file: str, kind: str | None) -> Json:
-    """`read_schema_file` for a command. Raises CommandError."""
+    """Read a schema file with `read_schema_file`, and raise its errors as CommandError."""
     try:
         return read_schema_file(file, kind)
     except ValueError as error:
@@ -35,7 +35,10 @@ def reference_advice(file: str, content: Json, option: str) -> str:
 
 
 def with_references(registry: RegistryAdmin, content: Json, references: Sequence[str]) -> Json:
-    """Each reference is `NAME=SUBJECT[:VERSION]`. Raises CommandError and RegistryError."""
+    """Add references to a schema's fields.
+
+    Each reference is `NAME=SUBJECT[:VERSION]`. Raises CommandError and RegistryError.
+    """
     found = []
     for text in references:
         name, _, target = text.rpartition("=")

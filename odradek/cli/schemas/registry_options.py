@@ -73,7 +73,7 @@ def registry_options(
 
 
 def client_file_option(command: _Command) -> _Command:
-    """For a command without options for brokers."""
+    """Add `--command-config` to a command that has no options for brokers."""
     file = click.Path(exists=True, dir_okay=False, path_type=Path)
     help_text = f"Client file with {URL} and its login."
     option = click.option("--command-config", "-F", type=file, expose_value=False, callback=_keep, help=help_text)
@@ -106,7 +106,10 @@ def chosen_registry(needed_by: str, *, has_brokers: bool = True) -> Registry:
 
 
 def _with_settings(place: str | None, login: Login, settings: ClientSettings) -> tuple[str | None, Login]:
-    """A URL from `-X` gets the file's login only if the file has that URL too."""
+    """Complete the registry's URL and login from `-X` and the client file.
+
+    A URL from `-X` gets the file's login only if the file has that URL too.
+    """
     try:
         place, login = with_client_file(place, login, {URL: place or "", **settings.given})
         own = {key: value for key, value in settings.given.items() if key != URL}
@@ -121,7 +124,10 @@ def _cluster_of_command() -> tuple[str | None, ClientSettings | None]:
 
 
 def _default_cluster(*, is_needed: bool) -> tuple[str | None, ClientSettings | None]:
-    """Without `is_needed`, only a client file that the user has named."""
+    """Return the default cluster's addresses and client settings.
+
+    Without `is_needed`, it returns only a client file that the user has named.
+    """
     said, named = given("command_config"), os.environ.get(_FILE_VARIABLE)
     file = said or (Path(named) if named else None)
     read = functools.cache(_read)  # a pipe can be read only once
@@ -146,7 +152,7 @@ def _read(file: Path) -> ClientSettings:
 
 
 def opened(place: str, option: str, arguments: Mapping[str, Any]) -> Registry:
-    """`open_registry` for the value of an option. Raises CommandError."""
+    """Open the registry that an option names by its URL or directory. Raises CommandError."""
     from odradek.schemas.errors import RegistryError
     from odradek.schemas.registry.client import open_registry
 
@@ -164,7 +170,7 @@ def opened(place: str, option: str, arguments: Mapping[str, Any]) -> Registry:
 
 
 def admin_of(registry: Registry) -> RegistryAdmin:
-    """Raises CommandError for a directory of schemas."""
+    """Return the admin client of a registry. Raises CommandError for a directory of schemas."""
     from odradek.schemas.registry.admin import RegistryAdmin
     from odradek.schemas.registry.client import HttpRegistry
 

@@ -262,8 +262,11 @@ def _check_ports(port: int, brokers: int, registry_port: int | None, *, no_regis
 
 
 def _refuse_a_second(ports: range, data_dir: Path | None) -> None:
-    """Reading the notes also removes what other clusters have left behind. A note may come from another network
-    namespace, so its port counts only if it is taken here."""
+    """Raise CommandError if a running dev cluster has one of these ports or this directory.
+
+    Reading the notes also removes what other clusters have left behind. A note may come from another network namespace,
+    so its port counts only if it is taken here.
+    """
     for other in running_clusters():
         if data_dir is not None and other.directory and data_dir.resolve() == Path(other.directory).resolve():
             option = "--data-dir"

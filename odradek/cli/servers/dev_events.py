@@ -23,7 +23,7 @@ _OF_THE_REGISTRY = {"stop": ("stop_registry", "Stopped"), "start": ("start_regis
 
 
 def directory_of(port: int | None) -> Path:
-    """That of the one running cluster. Raises CommandError."""
+    """Return the directory of the one running cluster, or of that on `port`. Raises CommandError."""
     if not (clusters := clusters_on(port)):
         raise none_running(port)
     return Path(only_cluster(clusters, "--port").directory)

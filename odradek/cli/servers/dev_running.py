@@ -38,7 +38,7 @@ def status(port: int | None) -> None:
 
 
 def _registry_status(cluster: RunningCluster) -> list[object]:
-    """From its file, because a connection would start an idle registry."""
+    """Read the registry's URL and state from its file, because a connection would start an idle registry."""
     registry = RegistryNote.of(cluster)
     return [None, None] if registry is None else [registry.url, registry.state]
 
@@ -79,7 +79,7 @@ def logs(port: int | None, broker: int | None, lines: int, follow: bool) -> None
 
 
 def _log_files(cluster: RunningCluster, broker: int | None) -> dict[str, Path]:
-    """By the prefix of their lines."""
+    """Return the cluster's log files, or one broker's, by the prefix that their lines are shown with."""
     if not cluster.directory:
         raise CommandError(
             "this cluster was started by an older version that did not record its log directory; restart the cluster"

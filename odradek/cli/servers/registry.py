@@ -137,7 +137,7 @@ def command(
 
 
 def _listener(host: str, port: int) -> socket.socket:
-    """Connections wait in its backlog while the topic is loaded."""
+    """Open the registry's listener. Connections wait in its backlog while the topic is loaded."""
     try:
         return listen_on(host, port, create_server)
     except (OSError, UnicodeError) as error:

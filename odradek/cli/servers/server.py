@@ -89,7 +89,10 @@ def run_for_dev(config_file: str, log_level: str, cluster: str, control: str) ->
 
 @contextlib.contextmanager
 def imports_for_a_broker() -> Iterator[None]:
-    """Nothing that is imported is garbage: collecting among it is a twentieth of the start, and later ones skip it."""
+    """Import a broker's modules without garbage collection, and exempt them from later collections.
+
+    Nothing that is imported is garbage, and collecting among it would take a twentieth of the start.
+    """
     gc.disable()
     from odradek.broker.api import import_handlers
 

@@ -14,7 +14,7 @@ _ITEM = re.compile(r"\s*([^=,\s]+)\s*=\s*(?:\[(?P<listed>[^\]]*)\]|(?P<plain>[^,
 
 
 def key_value(text: str) -> tuple[str, str]:
-    """`KEY=VALUE`; everything behind the first `=` is the value. Raises CommandError."""
+    """Split `KEY=VALUE` at its first `=`. Raises CommandError."""
     key, equals, value = text.partition("=")
     if not equals or not key.strip():
         raise CommandError(f"{text!r} is not KEY=VALUE", exit_code=2)
@@ -22,7 +22,7 @@ def key_value(text: str) -> tuple[str, str]:
 
 
 def add_config(text: str) -> dict[str, str]:
-    """`k1=v1,k2=[v1,v2]`. Raises CommandError."""
+    """Parse the value of `--add-config`, such as `k1=v1,k2=[v1,v2]`. Raises CommandError."""
     found: dict[str, str] = {}
     position = 0
     while position < len(text):

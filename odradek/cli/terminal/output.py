@@ -29,7 +29,7 @@ _WRITTEN = "odradek.output.written"
 
 
 def output_option(function: F) -> F:
-    """``--output table|json|yaml`` and ``--json``, which is short for ``--output json``."""
+    """Add ``--output table|json|yaml`` to a command, and ``--json``, which is short for ``--output json``."""
     function = click.option(
         "--json",
         "output_json",
@@ -93,7 +93,7 @@ def rows(heads: Sequence[str], values: Sequence[Sequence[object]]) -> None:
 
 
 def _key(head: str) -> str:
-    """`LOG-END-OFFSET` is log_end_offset, `ProducerId` producer_id."""
+    """Turn a column's title into a key: `LOG-END-OFFSET` into log_end_offset, `ProducerId` into producer_id."""
     words = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", head)
     return re.sub(r"[^a-z0-9]+", "_", words.lower()).strip("_")
 
@@ -138,13 +138,13 @@ def item_text(facts: Mapping[str, object]) -> str:
 
 
 def line(text: str) -> None:
-    """For a person only, on standard output."""
+    """Print a line on standard output, unless the output is JSON or YAML."""
     if is_for_people():
         click.echo(escaped(text, _LAYOUT))
 
 
 def note(text: str) -> None:
-    """For a person only, on standard error."""
+    """Print a line on standard error, unless the output is JSON or YAML."""
     if is_for_people():
         click.echo(escaped(text, _LAYOUT), err=True)
 

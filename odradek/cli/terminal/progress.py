@@ -37,7 +37,7 @@ def byte_bar(*columns: ProgressColumn) -> Progress:
 
 
 class ByteProgress:
-    """On standard error: a bar if that is a terminal, else a line at every tenth of the way."""
+    """Shows progress on standard error: a bar if that is a terminal, else a line at every tenth of the way."""
 
     def __init__(self, what: str, total: int) -> None:
         self._what = what
@@ -60,7 +60,7 @@ class ByteProgress:
             self._bar.stop()
 
     def show(self, done: int) -> None:
-        """So many bytes of the total are done."""
+        """Show that `done` bytes of the total are done."""
         if self._bar is not None:
             self._bar.update(self._task, completed=done)
             return

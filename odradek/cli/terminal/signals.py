@@ -12,7 +12,7 @@ _SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP", "S
 
 
 class Interrupts:
-    """SIGINT, SIGTERM and SIGHUP raise KeyboardInterrupt while they are `caught`, unless they are `deferred`."""
+    """Turns SIGINT, SIGTERM and SIGHUP into KeyboardInterrupt while they are `caught`, unless they are `deferred`."""
 
     def __init__(self) -> None:
         self.number: int | None = None
@@ -33,7 +33,7 @@ class Interrupts:
 
     @contextlib.contextmanager
     def deferred(self) -> Iterator[None]:
-        """Within the block the first signal only sets `number`. A second one still raises."""
+        """Let the first signal within the block only set `number`. A second one still raises."""
         self._is_deferred = True
         try:
             yield
@@ -42,7 +42,7 @@ class Interrupts:
 
     @contextlib.contextmanager
     def postponed(self) -> Iterator[None]:
-        """Like `deferred`, but a first signal raises at the end of the block."""
+        """Defer a first signal like `deferred`, but raise it at the end of the block."""
         before = self.number
         with self.deferred():
             yield

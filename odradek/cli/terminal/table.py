@@ -11,7 +11,7 @@ _CONTROLS = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u20
 
 
 def escaped(text: str, keep: str = "") -> str:
-    """With control characters, except those in `keep`, written as escapes. Clients choose many of the names shown."""
+    """Write control characters as escapes, except those in `keep`. Clients choose many of the names shown."""
     return _CONTROLS.sub(lambda found: found[0] if found[0] in keep else ascii(found[0])[1:-1], text)
 
 

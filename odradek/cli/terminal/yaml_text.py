@@ -42,7 +42,7 @@ class _Dumper(yaml.SafeDumper):
 
 
 def _with_point_and_sign(number: re.Match[str]) -> str:
-    """YAML 1.1 reads `1e7` as a text."""
+    """Write a number with a point and a signed exponent, because YAML 1.1 reads `1e7` as a text."""
     whole, fraction, sign, exponent = number.groups()
     return f"{whole}{fraction or '.0'}" + (f"e{sign or '+'}{exponent}" if exponent else "")
 

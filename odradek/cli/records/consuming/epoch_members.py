@@ -33,7 +33,10 @@ _FENCED = (ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID)
 
 
 class EpochMember:
-    """Heartbeats have their own thread and only record the assignment. The caller takes it over with `join`."""
+    """Acts as a member of a group whose coordinator assigns the partitions.
+
+    Heartbeats have their own thread and only record the assignment. The caller takes it over with `join`.
+    """
 
     def __init__(self, client: ClusterClient, clock: Clock, group: str) -> None:
         self.group = group
@@ -77,7 +80,7 @@ class EpochMember:
         return sorted(self.partitions.values())
 
     def leave(self) -> None:
-        """If the coordinator cannot be reached, the session timeout removes the member."""
+        """Leave the group. If the coordinator cannot be reached, the session timeout removes the member."""
         self._has_left = True
         self._heartbeats.request_stop()
         if self._topics or self._epoch != _JOIN_EPOCH:
@@ -114,7 +117,10 @@ class EpochMember:
         return self._client.call_coordinator(self.group, GROUP_COORDINATOR, self._request(epoch), timeout_ms)
 
     def _heartbeat(self, timeout_ms: int | None) -> None:
-        """A fenced member stays out of the group until the caller has stopped reading and calls `join`."""
+        """Send one heartbeat, and record the epoch and the assignment in its response.
+
+        A fenced member stays out of the group until the caller has stopped reading and calls `join`.
+        """
         with self._one_request:
             if self._is_fenced or self._has_left:
                 return
@@ -154,7 +160,10 @@ class ConsumerMember(EpochMember):
         return stable_offsets(self._client, self._clock, self.group, partitions)
 
     def commit(self, offsets: Mapping[TopicPartition, int]) -> bool:
-        """False if the member has lost its partitions. Raises CommandError for other errors."""
+        """Commit offsets.
+
+        Returns False if the member has lost its partitions, and raises CommandError for other errors.
+        """
         errors: set[ErrorCode] = set()
 
         def is_settled() -> bool:
@@ -185,7 +194,10 @@ class ConsumerMember(EpochMember):
         )
 
     def _expects_partitions(self) -> bool:
-        """Other members may have to revoke them first. In a stable group, there are more members than partitions."""
+        """Whether this member may still get partitions, which other members may have to revoke first.
+
+        If it has none in a stable group, there are more members than partitions.
+        """
         group = view(self._client, self.group)
         return group.state != "Stable" or any(m.partitions for m in group.members if m.member_id == self.member_id)
 
@@ -199,5 +211,8 @@ class ShareMember(EpochMember):
         )
 
     def _expects_partitions(self) -> bool:
-        """Every member gets a partition, once the coordinator has initialized the state of one."""
+        """Whether this member may still get partitions.
+
+        Every member gets a partition, once the coordinator has initialized the state of one.
+        """
         return any(topic.partitions for topic in self._client.metadata(self._topics).topics.values())

@@ -98,7 +98,7 @@ def literal(text: str) -> str:
 
 
 def parse_format(text: str, fields: Fields) -> Format:
-    """Raises CommandError for an unknown token."""
+    """Parse a `--format` string into the parts to print for a record. Raises CommandError for an unknown token."""
     tokens = _tokens(fields)
     pieces: list[Part | Callable[[TopicPartition], Part]] = []
     source, plain, at = os.fsencode(text), b"", 0

@@ -60,7 +60,7 @@ def by_range(members: _Topics, counts: Mapping[str, int]) -> Iterator[tuple[str,
 
 
 def by_round_robin(members: _Topics, counts: Mapping[str, int]) -> Iterator[tuple[str, TopicPartition]]:
-    """Each partition goes to the next member that reads its topic."""
+    """Assign each partition to the next member that reads its topic."""
     turns = itertools.cycle(members)
     for topic, count in sorted(counts.items()):
         for number in range(count):
@@ -71,7 +71,10 @@ _ASSIGNORS: dict[str, _Assignor] = {"range": by_range, "roundrobin": by_round_ro
 
 
 class GroupMember:
-    """Heartbeats have their own thread, so that a slow reader of the output does not end the session."""
+    """Acts as a member of a classic consumer group.
+
+    Heartbeats have their own thread, so that a slow reader of the output does not end the session.
+    """
 
     def __init__(self, client: ClusterClient, clock: Clock, group: str) -> None:
         self.group = group
@@ -123,7 +126,10 @@ class GroupMember:
         return stable_offsets(self._client, self._clock, self.group, partitions)
 
     def commit(self, offsets: Mapping[TopicPartition, int]) -> bool:
-        """False if the member has lost its partitions. Raises CommandError for other errors."""
+        """Commit offsets.
+
+        Returns False if the member has lost its partitions, and raises CommandError for other errors.
+        """
         errors = commit_errors(self._client, self._clock, self.group, offsets, self._membership)
         for code in errors:
             self._require_rejoin(code)
@@ -131,7 +137,7 @@ class GroupMember:
         return not errors
 
     def leave(self) -> None:
-        """If the coordinator cannot be reached, the session timeout removes the member."""
+        """Leave the group. If the coordinator cannot be reached, the session timeout removes the member."""
         self._heartbeats.request_stop()
         if self._membership.member_id:
             request = LeaveGroupRequest(group_id=self.group, member_id=self._membership.member_id)
@@ -201,7 +207,10 @@ class GroupMember:
 
 
 def _decoded(kind: type[Payload], data: bytes) -> Payload:
-    """Later versions only append fields, and those of version 0 are enough."""
+    """Decode a payload of the consumer protocol as version 0.
+
+    Later versions only append fields, and those of version 0 are enough.
+    """
     payload_version(data)
     return kind.decode_from(data, 2, 0)[0]
 

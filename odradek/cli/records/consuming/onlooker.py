@@ -28,7 +28,7 @@ class Onlooker:
         return True
 
     def check(self, topics: Iterable[str]) -> None:
-        """There is no rebalance to ask for."""
+        """Do nothing, since there is no rebalance to ask for."""
 
     def leave(self) -> None:
-        """There is no membership to end."""
+        """Do nothing, since there is no membership to end."""

@@ -31,7 +31,10 @@ _MIN_WINDOW = 16
 
 @dataclass(frozen=True, slots=True)
 class Range:
-    """`last` and `offset` take precedence over `since`. `since` and `until` are timestamps, EARLIEST or LATEST."""
+    """Says where a consumer starts and stops.
+
+    `last` and `offset` take precedence over `since`. `since` and `until` are timestamps, EARLIEST or LATEST.
+    """
 
     since: int = LATEST
     last: int | None = None

@@ -47,7 +47,7 @@ class Pipe:
         self.written = self.read = self._taken = self._read_ms = 0
 
     def close(self) -> None:
-        """A write has failed."""
+        """Note that a write has failed, so the pipe is closed and has lost bytes."""
         self._is_closed = self._has_lost_bytes = True
 
     def is_closed(self) -> bool:
@@ -80,7 +80,7 @@ class Pipe:
         return self._taken
 
     def _confirmed(self, number: int | None, read: int) -> int:
-        """`taken` for a reader that counts rounds. The round's `number` must be observed after `read`."""
+        """Return `taken` for a reader that counts rounds. The round's `number` must be observed after `read`."""
         if number is not None:
             if self._round is not None and number > self._round:
                 self._taken = self.read
@@ -122,7 +122,7 @@ class Receipts:
         return len(self._waiting)
 
     def add(self, partition: TopicPartition, first: int, end: int) -> None:
-        """Call it right after the range is written."""
+        """Note that a range of offsets has been printed. Call it right after the range is written."""
         if end > first:
             self._waiting.append(Printed(partition, first, end, self._pipe.written, self._clock.monotonic_ms()))
 

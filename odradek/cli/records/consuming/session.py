@@ -88,7 +88,10 @@ class Session:
         self._refreshed_ms = self._committed_ms = self._active_ms = 0
 
     def start(self) -> None:
-        """Raises CommandError and what the client raises, like the other methods."""
+        """Find the partitions and their stops, and assign them unless a group does.
+
+        Raises CommandError and what the client raises, like the other methods.
+        """
         wait_until(self._refresh, self._clock, self._client.request_timeout_ms)
         if not self._leaders:
             text = f"no topic matches {', '.join(self._subscription.names)}"
@@ -101,7 +104,7 @@ class Session:
             self._assign(self._leaders)
 
     def fetch(self, is_wanted: Callable[[], bool] = lambda: True) -> Iterator[Fetched]:
-        """Until the stops are reached, the idle timeout has passed or `is_wanted()` is false."""
+        """Yield fetched records until the stops are reached, the idle timeout has passed or `is_wanted()` is false."""
         self._active_ms = self._clock.monotonic_ms()
         while is_wanted():
             self._maintain()

@@ -34,9 +34,10 @@ _ISOLATION = "share.isolation.level"
 
 
 class ShareSession:
-    """Has the methods of `Session`. Records with a receipt are accepted; the others are released by `close`.
+    """Consumes in a share group, with the methods of `Session`.
 
-    `room` returns how many more records the caller takes, or None for any number.
+    Records with a receipt are accepted; the others are released by `close`. `room` returns how many more records the
+    caller takes, or None for any number.
     """
 
     def __init__(
@@ -64,13 +65,19 @@ class ShareSession:
         self._refreshed_ms = self._active_ms = 0
 
     def start(self) -> None:
-        """Raises CommandError and what the client raises, like the other methods."""
+        """Find the partitions and their leaders.
+
+        Raises CommandError and what the client raises, like the other methods.
+        """
         wait_until(self._refresh, self._clock, self._client.request_timeout_ms)
         if not self._leaders:
             warn(f"no topic matches {', '.join(self._subscription.names)} yet")
 
     def fetch(self, is_wanted: Callable[[], bool]) -> Iterator[Fetched]:
-        """Until the idle timeout has passed or `is_wanted()` is false. The leaders take turns."""
+        """Yield acquired records until the idle timeout has passed or `is_wanted()` is false.
+
+        The leaders take turns.
+        """
         is_busy = False
         while is_wanted():
             self._maintain()
@@ -95,7 +102,10 @@ class ShareSession:
                 return
 
     def _warn_of_transactions(self) -> None:
-        """A share fetch does not tell why it is empty. The group's config decides whether they hide records."""
+        """Warn if open transactions hold records back, since a share fetch does not tell why it is empty.
+
+        The group's config decides whether such transactions hide records.
+        """
         partitions = list(self._member.partitions.values())
         ends, stable = (list_offsets(self._client, partitions, LATEST, level) for level in (0, 1))
         if held := {each: at for each, at in stable.items() if at < ends.get(each, 0)}:

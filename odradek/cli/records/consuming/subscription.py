@@ -15,7 +15,10 @@ Leaders = dict[TopicPartition, int]
 
 
 class Subscription:
-    """Raises CommandError for a pattern that is not a regular expression."""
+    """Finds the partitions to read, by topic names or patterns.
+
+    Raises CommandError for a pattern that is not a regular expression.
+    """
 
     def __init__(self, topics: Sequence[str], partition: int | None = None, *, is_regex: bool = False) -> None:
         self.names = list(dict.fromkeys(topics))
@@ -30,7 +33,7 @@ class Subscription:
             raise CommandError(f"TOPIC is not a regular expression: {error}", exit_code=2) from None
 
     def leaders(self, client: ClusterClient) -> Leaders | None:
-        """None from a broker that has just started and has no metadata yet.
+        """Return the leaders of the subscribed partitions, or None if the broker has just started and has no metadata.
 
         Raises ApiError or CommandError for a named topic or partition that does not exist.
         """
