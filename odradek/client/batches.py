@@ -55,7 +55,7 @@ def fetched(partition: TopicPartition, data: PartitionData, first: int, stop: in
 def visible_records(
     partition: TopicPartition, data: PartitionData, first: int, stop: int | None
 ) -> tuple[int, Fetched | None]:
-    """`fetched` as a fetcher's `decode`."""
+    """Decode a response for a `Fetcher`: return the next offset, and the result of `fetched` if it got further."""
     found = fetched(partition, data, first, stop)
     return found.end, found if found.end > first else None
 

@@ -108,9 +108,11 @@ class _Lane:
 
 
 class Fetcher(Generic[T]):
-    """`assign` partitions, iterate over `read`, and `close`. Not thread-safe.
+    """Fetches assigned partitions from their leaders. It is not thread-safe.
 
-    A caller that follows the metadata itself calls `poll` instead, and `route` whenever `needs_leaders` is set.
+    Call `assign`, iterate over `read`, and `close` it. A caller that follows the metadata itself calls `poll` instead,
+    and `route` whenever `needs_leaders` is set.
+
     The methods raise AuthenticationFailed, and FetchError unless `on_error` takes it, which ends only its partition.
     """
 

@@ -17,7 +17,10 @@ CONSUMER, DEBUGGING_REPLICA = -1, -2
 
 
 class Offsets(NamedTuple):
-    """Each requested partition is in one of the two. An offset is -1 where no record is as late as the timestamp."""
+    """Holds the offset or the failure of each requested partition.
+
+    An offset is -1 where no record is as late as the timestamp.
+    """
 
     found: dict[TopicPartition, int]
     failures: dict[TopicPartition, Failure]

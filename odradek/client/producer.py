@@ -94,7 +94,9 @@ class _Request(NamedTuple):
 
 
 class Producer:
-    """`send`, `flush` and `close`. Not thread-safe. After an error, `close` it before the next `send`.
+    """Sends batches to their leaders, and retries until they are stored. It is not thread-safe.
+
+    Call `send`, `flush` and `close`. After an error, `close` it before the next `send`.
 
     The methods raise ProduceError, AuthenticationFailed, and ClusterUnavailable for a leader that stays unreachable.
     `on_stored` gets each acknowledged batch with its base offset, which is -1 if the broker does not report it.
@@ -164,7 +166,7 @@ class Producer:
             self._channels.popitem()[1].close()
 
     def try_idempotence(self) -> ErrorCode:
-        """Before the first `send`: request the producer id now, and if that fails, continue without idempotence."""
+        """Request the producer id now, and go on without idempotence if that fails. Call it before the first `send`."""
         code = self._request_id() if self.settings.idempotent else ErrorCode.NONE
         if code:
             self.settings = self.settings._replace(idempotent=False)

@@ -5,7 +5,7 @@ from odradek.client.errors import CommandError
 
 
 def check_code(code: int, message: str | None, subject: str | None = None) -> None:
-    """Raises CommandError unless the code is NONE. Its text begins with `subject`, if there is one."""
+    """Raise CommandError unless the code is NONE. Its text begins with `subject`, if there is one."""
     if code:
         text = describe(code, message)
         raise CommandError(text if subject is None else f"{subject}: {text}")

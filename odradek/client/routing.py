@@ -19,7 +19,10 @@ _SILENCE_MS = 1_000
 
 
 def leader_of(topics: Mapping[str, TopicMetadata], partition: TopicPartition) -> int:
-    """Raises ApiError if the partition does not exist, may not be described or has no leader."""
+    """Return the id of a partition's leader.
+
+    Raises ApiError if the partition does not exist, may not be described or has no leader.
+    """
     topic = topics.get(partition.topic)
     if topic is not None and topic.error:
         raise ApiError(topic.error, topic.name)
@@ -50,7 +53,7 @@ def address_of(connection: Connection) -> BrokerAddress:
 
 
 def has_left(client: ClusterClient, broker_id: int, connection: Connection, silent_ms: float) -> bool:
-    """For a caller that waits on the connection's descriptor by itself: whether that wait is in vain."""
+    """Whether a silent broker has left, so that a caller who waits on the connection's descriptor does so in vain."""
     broker = BrokerAddress(broker_id, connection.host, connection.port)
     return silent_ms > _SILENCE_MS and client.lookout.has_left(broker)
 
@@ -73,10 +76,10 @@ class Channel(NamedTuple):
 
     @classmethod
     def open(cls, client: ClusterClient, broker: int | BrokerAddress, timeout_ms: int | None = None) -> Channel:
-        """Raises ConnectionFailed, and ApiError for an unknown broker."""
+        """Connect to a broker. Raises ConnectionFailed, and ApiError for an unknown broker."""
         stack = contextlib.ExitStack()
         return cls(*stack.enter_context(client.broker_connection(broker, timeout_ms)), stack)
 
     def close(self) -> None:
-        """The pool keeps the connection if it is open and has no request in flight."""
+        """Give the connection back. The pool keeps the connection if it is open and has no request in flight."""
         self.borrowing.close()

@@ -135,7 +135,10 @@ class ShareFetcher:
         return self._call(broker, request, wait_ms + self._client.request_timeout_ms)
 
     def _call(self, broker: int, request: Request, timeout_ms: int) -> Any:
-        """After a failure of the whole request, the session's epoch is unknown, so the session is given up."""
+        """Send a request in a broker's share session, and advance the session's epoch.
+
+        After a failure of the whole request, that epoch is unknown, so the session is given up.
+        """
         session = self._sessions[broker]
         connection, versions, _ = session.channel
         try:
@@ -174,7 +177,10 @@ def by_topic_id(places: set[Place] | frozenset[Place]) -> dict[bytes, list[int]]
 
 
 def _acquired(partition: TopicPartition, data: fetch.PartitionData) -> list[Fetched]:
-    """The batches may also hold records that the member has not acquired."""
+    """Split a partition's response into its ranges of acquired records.
+
+    The batches may also hold records that the member has not acquired.
+    """
     with reading(partition, data.acquired_records[0].first_offset):
         batches = [batch for batch, is_visible in with_visibility(cast(Buffer, data.records or b""), ()) if is_visible]
     ranges: list[list[int]] = []

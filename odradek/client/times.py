@@ -52,7 +52,7 @@ def time_text(time_ms: int) -> str:
 
 
 def duration_ms(text: str, option: str) -> int:
-    """`parse_duration` for the value of an option. Raises CommandError."""
+    """Parse the duration that an option gives, and return it in milliseconds. Raises CommandError."""
     milliseconds = parse_duration(text)
     if milliseconds is None:
         raise CommandError(f"{option} {text!r} is not a duration such as 90s, 1h30m or P1DT2H30M", exit_code=2)

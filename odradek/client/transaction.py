@@ -60,7 +60,10 @@ class TransactionFencedError(TransactionError):
 
 
 class Transaction:
-    """``begin``, ``enlist`` partitions before anything is sent to them, `commit_offsets`, `end`. Not thread-safe."""
+    """Drives the transactions of one transactional id. It is not thread-safe.
+
+    Call `begin`, `enlist` partitions before anything is sent to them, and then call `commit_offsets` and `end`.
+    """
 
     def __init__(
         self,

@@ -61,7 +61,10 @@ def alter_configs(
 def alter_many_configs(
     client: ClusterClient, changes: Mapping[tuple[int, str], Mapping[str, str | None]], *, validate_only: bool = False
 ) -> list[tuple[int, str | None]]:
-    """`alter_configs` for topics and groups, by kind and name, in one request. The results are in the same order."""
+    """Change the configs of several topics and groups, by kind and name, in one request.
+
+    The results are in the order of `changes`.
+    """
     resources = [_resource(kind, name, values.items()) for (kind, name), values in changes.items()]
     response = client.call_any(IncrementalAlterConfigsRequest(resources=resources, validate_only=validate_only))
     results = {(it.resource_type, it.resource_name): (it.error_code, it.error_message) for it in response.responses}
@@ -74,7 +77,10 @@ def _resource(kind: int, name: str, changes: Iterable[tuple[str, str | None]]) -
 
 
 def _call(client: ClusterClient, kind: int, name: str, request: Request, timeout_ms: int | None) -> Any:
-    """Only a broker itself serves its configs and loggers."""
+    """Send a request about a resource to a broker that can serve it.
+
+    Only a broker itself has its configs and loggers.
+    """
     if kind in (BROKER_RESOURCE, LOGGER_RESOURCE) and name:
         return client.call_broker(int(name), request, timeout_ms)
     return client.call_any(request, timeout_ms)

@@ -29,7 +29,7 @@ class Damaged(NamedTuple):
 
 
 def damaged(metadata: ClusterMetadata, answers: Mapping[int, DescribeLogDirsResponse]) -> list[Damaged]:
-    """From each broker's answer to a request with `include_damage`. What readers meet comes first."""
+    """Collect the damage in the brokers' answers to a request with `include_damage`. What readers meet comes first."""
     found = []
     for broker, answer in answers.items():
         for each in answer.damage:

@@ -15,7 +15,7 @@ _SHOWN = 5
 
 
 class Wait(NamedTuple):
-    """`text` has its command in backticks."""
+    """Describes one partition's wait for an election. `text` has its command in backticks."""
 
     partition: TopicPartition
     standing: Standing
@@ -23,7 +23,10 @@ class Wait(NamedTuple):
 
 
 def waits(metadata: ClusterMetadata) -> list[Wait]:
-    """Internal topics come last. Apache Kafka and earlier releases report no waits."""
+    """Describe each partition whose election waits for replicas.
+
+    Internal topics come last. Apache Kafka and earlier releases report no waits.
+    """
     found = []
     for topic in sorted(metadata.topics.values(), key=lambda topic: (topic.internal, topic.name)):
         for each in topic.partitions.values():

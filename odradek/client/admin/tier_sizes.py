@@ -9,7 +9,10 @@ from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsR
 
 
 class TierSizes(NamedTuple):
-    """Bytes, as one replica sees them; None where unknown. The lag counts closed segments that are not uploaded."""
+    """Holds a tiered partition's sizes in bytes, as one replica sees them, with None where they are unknown.
+
+    The lag counts closed segments that are not uploaded.
+    """
 
     local_size: int | None = None
     remote_size: int | None = None
@@ -19,7 +22,7 @@ class TierSizes(NamedTuple):
 
 
 def tier_sizes(response: DescribeLogDirsResponse) -> dict[TopicPartition, TierSizes]:
-    """Of the tiered partitions in a response to a request with `include_tiers`."""
+    """Return the sizes of the tiered partitions in a response to a request with `include_tiers`."""
     return {
         TopicPartition(topic.name, each.partition_index): TierSizes(
             *(

@@ -44,7 +44,7 @@ _DECODER = json.JSONDecoder(parse_int=_Number, parse_float=_Number, object_pairs
 
 
 class JsonFilter:
-    """Raises ValueError for a text that is not a filter."""
+    """Tests a field of a JSON value. Raises ValueError for a text that is not a filter."""
 
     def __init__(self, text: str) -> None:
         text = re.sub(r"^\$(?=[.\[])", "", text.strip())
@@ -119,7 +119,10 @@ class JsonFilter:
 
 
 def _refuse_other_syntax(condition: re.Match[str]) -> None:
-    """An unquoted operand is text, so the syntax of SQL or JavaScript would silently match the wrong records."""
+    """Raise ValueError for a condition that looks like another language's.
+
+    An unquoted operand is text, so the syntax of SQL or JavaScript would silently match the wrong records.
+    """
     operand = condition[2]
     if condition.end(1) == condition.start(2) and operand[0] in "=<>~":
         problem = f"The JSON field filter has no operator {condition[1]}{operand[0]}, or its value is missing."

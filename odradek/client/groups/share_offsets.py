@@ -41,7 +41,10 @@ def progress_of(client: ClusterClient, group: str) -> GroupProgress:
 def progress_at(
     client: ClusterClient, coordinator: int, groups: list[str], timeout_ms: int
 ) -> dict[str, GroupProgress]:
-    """Many share groups of one coordinator. Raises ApiError, except for groups that the user may not describe."""
+    """Read the progress of several share groups from their coordinator.
+
+    Raises ApiError, except for groups that the user may not describe.
+    """
     if not groups:
         return {}
     described = client.call_broker(coordinator, _describe_request(groups), timeout_ms).groups

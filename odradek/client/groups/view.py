@@ -70,7 +70,10 @@ def view(client: ClusterClient, group_id: str) -> GroupView:
 
 
 def views_at(client: ClusterClient, coordinator: int, types: dict[str, str], timeout_ms: int) -> list[GroupView]:
-    """Many groups of one coordinator, given with their types. Groups that it does not describe are left out."""
+    """Describe several groups of one coordinator, given with their types.
+
+    Those that it does not describe are left out.
+    """
     classic = [name for name, kind in types.items() if kind not in ("consumer", SHARE)]
     others = [name for name, kind in types.items() if kind == "consumer"]
     shares = [name for name, kind in types.items() if kind == SHARE]
@@ -102,7 +105,7 @@ def _classic_view(group: DescribedGroup) -> GroupView:
 
 
 def _assigned(assignment: bytes) -> list[TopicPartition]:
-    """Empty for what is not in the consumers' format."""
+    """Decode the partitions of an assignment. The list is empty for what is not in the consumers' format."""
     try:
         content = ConsumerProtocolAssignment.decode_versioned(assignment)
     except ProtocolError:

@@ -186,7 +186,7 @@ class _Balancer:
         )
 
     def leave(self, leaving: Collection[int]) -> None:
-        """Replicas on these brokers go to others, the largest first."""
+        """Move the replicas on these brokers to others, the largest first."""
         for index in self._largest_first():
             for broker in list(self.placements[index].replicas):
                 if broker in leaving:
@@ -219,7 +219,10 @@ class _Balancer:
     def _spreading_move(
         self, topic: str, mean: float, tolerance: float, exhausted: set[tuple[int, int]]
     ) -> tuple[int, int, int] | None:
-        """`exhausted` collects the sources and targets that have no such move, which are not searched again."""
+        """Find a move that spreads a topic more evenly, and return its placement's index, its source and its target.
+
+        `exhausted` collects the sources and targets that have no such move, which are not searched again.
+        """
         held = self.topics[topic]
         ranked = sorted(self.brokers, key=lambda b: (self._numbers(topic, b), self.load[b]))
         for source in reversed(ranked):
@@ -266,7 +269,10 @@ class _Balancer:
         )
 
     def even_out(self, brokers: Collection[int], mean: float, tolerance: float) -> None:
-        """Among these brokers: from those above the mean to those below it, the largest replica that fits first."""
+        """Move replicas from brokers above the mean to those below it, the largest that fits first.
+
+        Only the given `brokers` take part.
+        """
         for _ in range(10 * len(self.placements) + 100):
             above = [b for b in brokers if self.load[b] > mean * (1 + tolerance)]
             below = sorted((b for b in brokers if self.load[b] < mean), key=lambda b: self.load[b])

@@ -28,7 +28,10 @@ class FittedPlan(NamedTuple):
 def fitted_plan(
     brokers: Sequence[Broker], placements: Sequence[Placement], space: Space | None, tolerance: float = 0.05
 ) -> FittedPlan:
-    """If the best plan does not fit, this one prefers the brokers that have room. Raises PlanError."""
+    """Plan a rebalance, and leave out the moves that do not fit on the disks together.
+
+    If the best plan does not fit, this one prefers the brokers that have room. Raises PlanError.
+    """
     plan = make_plan(brokers, placements, tolerance=tolerance)
     if space is None:
         return FittedPlan(plan, [], {})

@@ -23,7 +23,10 @@ _TIMEOUT_MS = 5_000
 
 @dataclass
 class Machines:
-    """A machine is named by the id of its first broker. A broker without a supervisor is a machine of its own."""
+    """Tells which brokers share a machine.
+
+    A machine is named by the id of its first broker. A broker without a supervisor is a machine of its own.
+    """
 
     supervised: dict[int, Machine] = field(default_factory=dict)
     unknown: set[int] = field(default_factory=set)

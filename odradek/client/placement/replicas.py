@@ -121,7 +121,7 @@ def placements(
 def visible_placements(
     client: ClusterClient, topics: Collection[str] | None, warn: Callable[[str], None]
 ) -> Placements:
-    """As `placements`, but a user who may not list reassignments gets those of the metadata, with a warning."""
+    """Read the `placements`. A user who may not list reassignments gets those of the metadata, with a warning."""
     try:
         return placements(client, topics)
     except ApiError as error:

@@ -95,8 +95,11 @@ class Space:
         self._file_systems: dict[Hashable, list[FileSystem]] = {}
 
     def add(self, broker: int, host: str, result: DescribeLogDirsResult) -> None:
-        """Apache Kafka and earlier releases name no file system, so those of one host count as one if they have
-        the same size and about the same free space."""
+        """Record a log directory's replicas and its file system.
+
+        Apache Kafka and earlier releases name no file system, so those of one host count as one if they have the same
+        size and about the same free space.
+        """
         replicas: dict[TopicPartition, int] = {}
         futures: dict[TopicPartition, int] = {}
         for topic in result.topics:
