@@ -519,7 +519,10 @@ class Cluster:
 
 
 class _AwaitableCluster:
-    """The methods are listed singly, so that editors and type checkers know their signatures."""
+    """Offers the methods of a `Cluster` as coroutines.
+
+    The methods are listed singly, so that editors and type checkers know their signatures.
+    """
 
     def __init__(self, cluster: Cluster) -> None:
         self.start = awaitable(cluster.start)

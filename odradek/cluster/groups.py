@@ -53,7 +53,10 @@ class GroupWatch(TimedCall):
         return {each.partition: offset for each, offset in sorted(found.items()) if each.topic == topic}
 
     def wait_for_assignment(self, members: int, fetch_counter: Callable[[str, int, str], Fault]) -> None:
-        """`fetch_counter` takes a topic, a partition and a client id."""
+        """Wait until the group is stable with at least `members` members, and each knows where it starts to read.
+
+        `fetch_counter` takes a topic, a partition and a client id, and returns a fault that counts their fetches.
+        """
         unplaced: list[tuple[str, int, str]] = []
 
         def obstacle() -> str | None:

@@ -12,7 +12,10 @@ from collections import defaultdict
 
 
 class ProduceOrder:
-    """It is thread-safe. Topics go by their ids, so a recreated one starts afresh."""
+    """Numbers the `produce` calls, so that their records can be sorted in that order.
+
+    It is thread-safe. Topics go by their ids, so a recreated one starts afresh.
+    """
 
     def __init__(self) -> None:
         self._numbers = itertools.count(1)

@@ -189,7 +189,10 @@ class _Reading:
         return sum(map(len, self._records.values()))
 
     def records(self, order: ProduceOrder) -> list[Record]:
-        """Each partition keeps its order. Between partitions, timestamps decide, and then the order of the calls."""
+        """Merge the partitions' records into one list, up to the limit.
+
+        Each partition keeps its order. Between partitions, timestamps decide, and then the order of the calls.
+        """
         assert self._metadata is not None
         topic_id = self._metadata.topic_id
 
@@ -294,6 +297,9 @@ def _is_unknown_topic(cause: Failure | None) -> bool:
 
 
 def _may_pass(cause: Failure | None) -> bool:
-    """An offset is out of range if retention has overtaken the read, which then starts at the new log start."""
+    """Whether a read is worth repeating after this failure.
+
+    An offset is out of range if retention has overtaken the read, which then starts at the new log start.
+    """
     is_overtaken = isinstance(cause, ApiError) and cause.code is ErrorCode.OFFSET_OUT_OF_RANGE
     return cause is not None and (is_overtaken or is_retriable(cause))

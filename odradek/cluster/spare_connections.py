@@ -12,10 +12,10 @@ if TYPE_CHECKING:
 
 
 class SpareConnections:
-    """For clients with the same id and login. They share nothing else, so none inherits stale metadata.
+    """Keeps idle connections for later clients with the same id and login.
 
-    It is thread-safe without a lock, which a fork could inherit while it is held. A fork gets none of its parent's
-    connections.
+    The clients share nothing else, so none inherits stale metadata. It is thread-safe without a lock, which a fork
+    could inherit while it is held. A fork gets none of its parent's connections.
     """
 
     def __init__(self) -> None:
@@ -24,20 +24,20 @@ class SpareConnections:
         self._is_closed = False
 
     def take(self, host: str, port: int) -> Connection | None:
-        """The broker may have closed it meanwhile."""
+        """Remove and return a kept connection to this address, if any. The broker may have closed it meanwhile."""
         try:
             return self._kept[os.getpid(), host, port].pop()
         except IndexError:
             return None
 
     def keep(self, connection: Connection) -> None:
-        """It must be idle."""
+        """Keep a connection for a later client. It must be idle."""
         self._kept[os.getpid(), connection.host, connection.port].append(connection)
         if self._is_closed:
             self.close()
 
     def close(self) -> None:
-        """Also closes those that are handed in later. In a fork, the parent's connections stay open."""
+        """Close the kept connections, and those that are handed in later. In a fork, the parent's stay open."""
         self._is_closed = True
         for kept in list(self._kept.values()):
             with contextlib.suppress(IndexError):

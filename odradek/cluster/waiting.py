@@ -19,7 +19,10 @@ _ABANDONED: ContextVar[threading.Event] = ContextVar("abandoned")
 
 
 def awaitable(call: Callable[P, T]) -> Callable[P, Coroutine[Any, Any, T]]:
-    """Each call gets its own thread. In the loop's small pool, waits would hold up the clients' name lookups."""
+    """Wrap a blocking call as a coroutine function.
+
+    Each call gets its own thread. In the loop's small pool, waits would hold up the clients' name lookups.
+    """
 
     @functools.wraps(call)
     async def awaited(*arguments: P.args, **keywords: P.kwargs) -> T:
@@ -51,7 +54,7 @@ def blocks_a_loop() -> bool:
 
 @contextlib.contextmanager
 def suggesting(form: str) -> Iterator[None]:
-    """Within a running event loop, a timeout of the block names the awaitable `form` of its call."""
+    """Make a timeout of the block name the awaitable `form` of its call, if the call has blocked an event loop."""
     try:
         yield
     except ClusterTimeoutError as error:

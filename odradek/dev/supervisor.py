@@ -73,7 +73,10 @@ class Plan:
 
 
 class Supervisor:
-    """``tell`` is given what a person should know, a line or more at a time."""
+    """Starts, watches and stops the processes of one local cluster.
+
+    ``tell`` is given what a person should know, a line or more at a time.
+    """
 
     def __init__(
         self, plan: Plan, clock: Clock, tell: Callable[[str], None], *, selector: selectors.BaseSelector | None = None
@@ -95,19 +98,19 @@ class Supervisor:
 
     @property
     def cluster(self) -> DevCluster:
-        """Raises CommandError before `start`."""
+        """The started cluster. Raises CommandError before `start`."""
         if self._cluster is None:
             raise CommandError("the cluster has not been started")
         return self._cluster
 
     @property
     def zookeeper_connect(self) -> str:
-        """``host:port``."""
+        """The address of the cluster's ZooKeeper, as ``host:port``."""
         return self._plan.zookeeper if self._zookeeper is None else self._zookeeper.connect
 
     @property
     def zookeeper_log(self) -> Path | None:
-        """None for a ZooKeeper that is not this cluster's own."""
+        """The log file of ZooKeeper, or None for a ZooKeeper that is not this cluster's own."""
         return None if self._zookeeper is None else self._zookeeper.process.log_file
 
     @property
@@ -177,7 +180,10 @@ class Supervisor:
     def _wait(
         self, condition: Callable[[], bool], goes_on: Callable[[], bool], deadline_ms: int, look_ms: int = _LOOK_MS
     ) -> None:
-        """Also no longer than the cluster is wanted. Raises CommandError."""
+        """Wait until the condition holds, or the cluster is no longer wanted.
+
+        Raises CommandError at the deadline, or if the cluster has failed.
+        """
 
         def ready() -> bool:
             self.cluster.check()
@@ -226,9 +232,10 @@ class Supervisor:
         return login
 
     def _start_zookeeper(self, login: ZooKeeperLogin, goes_on: Callable[[], bool]) -> str:
-        """Brokers start alongside an embedded server without data, and retry until it listens.
+        """Start the cluster's own ZooKeeper, if it has one, and return the connect string.
 
-        They start after a JVM, which is slow, and after a server with data, which it may have to import or refuse.
+        Brokers start alongside an embedded server without data, and retry until it listens. They start after a JVM,
+        which is slow, and after a server with data, which it may have to import or refuse.
         """
         plan = self._plan
         directory = plan.directory / "zookeeper"
@@ -251,7 +258,7 @@ class Supervisor:
         return next(port for port in free_ports(len(self._plan.ports) + 1) if port not in self._plan.ports)
 
     def stop(self, *, at_once: bool = False) -> None:
-        """Brokers in order, then ZooKeeper; ``at_once`` kills them."""
+        """Stop the registry, the brokers and then ZooKeeper. ``at_once`` kills the brokers and ZooKeeper."""
         cluster, zookeeper = self._cluster, self._zookeeper
         if self.registry is not None:
             self.registry.close()
@@ -334,14 +341,14 @@ class Supervisor:
             apply_declared(declaration, self.cluster, self._security, registry, self._tell)
 
     def kill(self, broker_id: int) -> None:
-        """SIGKILL. It stays down until `restart`."""
+        """Kill a broker with SIGKILL. It stays down until `restart`."""
         broker = self.cluster.broker(broker_id)
         self._down.add(broker_id)
         self._stopped_on_purpose.add(broker_id)
         broker.kill()
 
     def pause(self, broker_id: int) -> None:
-        """SIGSTOP; it stands still when this returns. Raises CommandError when it does not run."""
+        """Pause a broker with SIGSTOP, and wait until it stands still. Raises CommandError if it does not run."""
         broker = self.cluster.broker(broker_id)
         with self._faults.locked():  # or the broker could keep this lock from all others
             broker.pause()

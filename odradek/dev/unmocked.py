@@ -18,7 +18,7 @@ def to_json(value: object) -> bytes:
 
 
 def from_json(data: bytes | bytearray) -> Any:
-    """Raises ValueError."""
+    """Parse JSON with the original decoder. Raises ValueError."""
     return _DECODE(data.decode())
 
 

@@ -82,7 +82,7 @@ class Settings(NamedTuple):
 
     @classmethod
     def of(cls, marker: pytest.Mark | None, brokers: int) -> Settings:
-        """Raises UsageError for a marker that is wrong."""
+        """Read the settings from a `kafka` marker. Raises UsageError for a marker that is wrong."""
         if marker is None:
             return cls(brokers)
         unknown = set(marker.kwargs) - set(cls._fields)
@@ -171,7 +171,10 @@ class _FixtureUsers:
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_fixture_setup(self, fixturedef: Any, request: Any) -> Generator[None, None, None]:
-        """pytest records only the dependencies in a fixture's signature, so `getfixturevalue` is observed too."""
+        """Record a fixture that uses the followed one, directly or indirectly.
+
+        pytest records only the dependencies in a fixture's signature, so `getfixturevalue` is observed too.
+        """
         get_value = request.getfixturevalue
 
         def note(*names: str) -> None:
@@ -272,7 +275,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Tests of the default cluster run first, and then those of each other one, so every cluster is set up once."""
+    """Order the tests by their cluster, the default one first, so that every cluster is set up once."""
     ranks = {Settings(): 0}
 
     def rank(item: pytest.Item) -> int:
@@ -299,8 +302,11 @@ def pytest_runtest_call(item: pytest.Item) -> None:
 
 
 def _select(item: pytest.Item) -> None:
-    """pytest caches `kafka` for the session, so it is ended before a test that asks for another cluster, and after
-    one that has stopped it."""
+    """Prepare for the cluster that a test asks for.
+
+    pytest caches `kafka` for the session, so it is ended before a test that asks for another cluster, and after one
+    that has stopped it.
+    """
     stash, choice = item.config.stash, _choice(item)
     is_other = choice != stash.get(_CHOICE, choice)
     is_stopped = not all(_is_running(each.cluster) for each in stash[_CLUSTERS].values())
@@ -499,7 +505,10 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, None
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_teardown(item: pytest.Item) -> None:
-    """The last finalizer runs first, so the teardown of every fixture finds a working cluster."""
+    """End the test's faults, and have its changes to the cluster undone.
+
+    The last finalizer runs first, so the teardown of every fixture finds a working cluster.
+    """
     _end_injections()
     if (changes := item.config.stash[_CHANGES]).made:
         item.addfinalizer(changes.undo)
@@ -507,7 +516,10 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
 
 @pytest.hookimpl(hookwrapper=True, specname="pytest_runtest_call")
 def pytest_runtest_body(item: pytest.Item) -> Generator[None, None, None]:
-    """Subtests are reported while the body runs, when its faults can still fire."""
+    """Note that the test's body is running.
+
+    Subtests are reported while the body runs, when its faults can still fire.
+    """
     item.stash[_IS_IN_BODY] = True
     yield
     item.stash[_IS_IN_BODY] = False
@@ -528,7 +540,7 @@ def _report_faults(item: pytest.Item, report: pytest.TestReport) -> None:
 
 
 class _Reported:
-    """Within the block the cluster's logs belong to the reports of tests that fail."""
+    """Attaches a cluster's logs to the reports of the tests that fail within the block."""
 
     def __init__(self, request: pytest.FixtureRequest, cluster: Cluster, *, from_now: bool) -> None:
         self._clusters = request.config.stash[_CLUSTERS]

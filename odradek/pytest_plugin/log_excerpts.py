@@ -59,7 +59,10 @@ def excerpt(lines: Iterable[str], logs: int) -> list[str]:
 
 
 def _entries(lines: Iterable[str]) -> Iterator[_Entry]:
-    """Text without a level is a stack trace after a problem. Elsewhere it is the output of a crash, or of a plugin."""
+    """Split the lines of a log into ranked entries.
+
+    Text without a level is a stack trace after a problem. Elsewhere it is the output of a crash, or of a plugin.
+    """
     entry: _Entry | None = None
     for place, text in enumerate(lines):
         line, level = text.rstrip(), _LEVEL.match(text)

@@ -72,7 +72,10 @@ class _Left(NamedTuple):
 
 
 def _describe(past: _Past, began_ns: int) -> str:
-    """For the test that began at this time, which is one of `past`. The latest members come first."""
+    """Describe the group members that earlier tests have left, the latest first.
+
+    The report is for the test that began at `began_ns`, which is one of `past`.
+    """
     from odradek.cluster import started
 
     found: list[_Left] = []

@@ -113,13 +113,13 @@ def _private(path: str, flags: int) -> int:
 
 class WorkersCluster(SharedCluster):
     def reset(self) -> None:
-        """Refused, because it would remove the topics of tests that are running in other workers."""
+        """Refuse a reset, because it would remove the topics of tests that are running in other workers."""
         raise ClusterError(
             "nothing was reset: pytest-xdist's workers share this cluster; run pytest with --kafka-workers=separate"
         )
 
     def inject(self, api: str, **arguments: Any) -> Fault:
-        """Refused unless it is aimed at something of the test's own."""
+        """Inject a fault, but refuse one that is not aimed at something of the test's own."""
         if all(arguments.get(name) is None for name in ("topic", "group", "transactional_id", "client_id")):
             raise InvalidFaultError(
                 "pytest-xdist's workers share this cluster, so a fault needs a topic, group, transactional_id or "

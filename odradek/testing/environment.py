@@ -42,7 +42,7 @@ def read_env_file(path: str | os.PathLike[str]) -> dict[str, str]:
 
 
 def normalized(env: Mapping[str, object]) -> dict[str, str]:
-    """With Bitnami's `KAFKA_CFG_X` as `KAFKA_X`, and each value on one line, as a properties file needs it."""
+    """Rename Bitnami's `KAFKA_CFG_X` to `KAFKA_X`, and put each value on one line, as a properties file needs it."""
     renamed = {re.sub(f"^{names.BITNAMI_PREFIX}", names.PREFIX, name): str(value) for name, value in env.items()}
     return {name: re.sub(r"\s*[\r\n]\s*", " ", joined_lines(name, value)).strip() for name, value in renamed.items()}
 
@@ -94,7 +94,10 @@ def with_host_paths(settings: Mapping[str, str], volumes: Mapping[str, str]) -> 
 
 
 def _listener_setting(key: str, listeners: Collection[str]) -> tuple[str | None, str]:
-    """An underscore in the listener's name may be written once or twice, and SCRAM's hyphens in any way."""
+    """Return the listener that a setting belongs to, or None, and the setting's correct key.
+
+    An underscore in the listener's name may be written once or twice, and SCRAM's hyphens in any way.
+    """
     for listener in sorted(listeners, key=len, reverse=True):
         spelled = "[._-]".join(map(re.escape, re.split("[_-]", listener.lower())))
         if found := re.fullmatch(rf"{spelled}\.(.*)", key.removeprefix(_OF_LISTENER)):

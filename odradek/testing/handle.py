@@ -43,7 +43,10 @@ class BrokerHandle:
         """Does nothing: `status` and `attrs` are always current."""
 
     def logs(self, stdout: bool = True, stderr: bool = True) -> bytes:
-        """Standard error is the broker's log, and standard output has Kafka's start lines."""
+        """Return the container's output.
+
+        Standard error is the broker's log, and standard output has Kafka's start lines.
+        """
         return (self._cluster.logs(0).encode() if stderr else b"") + (self._start_lines if stdout else b"")
 
     def pause(self) -> None:
@@ -59,7 +62,7 @@ class BrokerHandle:
         self._is_paused = False
 
     def restart(self, timeout: float | None = None) -> None:
-        """The broker keeps its data and ports, and serves when this returns."""
+        """Restart the broker. The broker keeps its data and ports, and serves when this returns."""
         self._cluster.restart(0)
         self._is_paused = False
 
@@ -98,5 +101,5 @@ def check_strategy(strategy: WaitStrategy) -> None:
 
 
 def wait_until_ready(strategy: WaitStrategy, container: object) -> None:
-    """Raises what the strategy raises."""
+    """Wait as a strategy of testcontainers says. Raises what the strategy raises."""
     strategy.wait_until_ready(_AsDockerContainer(container) if "testcontainers" in sys.modules else container)

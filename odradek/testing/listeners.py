@@ -39,9 +39,10 @@ class ListenerPlan:
 
 
 def plan_listeners(env: Mapping[str, str], port: int, bound: Mapping[int, int], security: str) -> ListenerPlan:
-    """`port` is the container's port for clients, and `bound` has host ports by container port. Raises ClusterError.
+    """Plan the broker's listeners and host ports from a container's variables.
 
-    One listener stands for all of the container's, unless they differ in protocol, settings or host port.
+    `port` is the container's port for clients, and `bound` has host ports by container port. One listener stands for
+    all of the container's, unless they differ in protocol, settings or host port. Raises ClusterError.
     """
     ignored = items(env.get("KAFKA_CONTROLLER_LISTENER_NAMES", "").upper())
     listeners = [each for each in _parse(env) if each.name not in ignored]

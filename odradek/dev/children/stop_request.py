@@ -9,9 +9,10 @@ from odradek.platform.processes import STOP_SIGNALS, read_signals, signal_pipe
 
 
 class StopRequest:
-    """From its making on the two signals no longer end the process. To be made on the main thread, once.
+    """Turns the stop signals into a request that the process can wait for. Create it once, on the main thread.
 
-    The interpreter writes the signal's number into a pipe, so that a wait ends whatever thread the signal comes to.
+    From then on, they no longer end the process. The interpreter writes the signal's number into a pipe, so that a wait
+    ends whatever thread the signal comes to.
     """
 
     def __init__(self) -> None:

@@ -162,7 +162,7 @@ class DevBroker:
             self._control.close()
 
     def pause(self) -> None:
-        """SIGSTOP; on Linux every thread stands still when this returns."""
+        """Pause the broker with SIGSTOP. On Linux, every thread stands still when this returns."""
         if self.process is None or not self.process.is_running:
             raise CommandError(f"broker {self.broker_id} is not running")
         self.process.signal(SIGSTOP)
@@ -189,7 +189,7 @@ class DevBroker:
         self.is_paused = False
 
     def kill(self) -> None:
-        """SIGKILL; it has ended when this returns."""
+        """Kill the broker with SIGKILL. It has ended when this returns."""
         if self.process is not None:
             self.process.kill()
         self.is_paused = False
@@ -211,7 +211,7 @@ class DevBroker:
 
 
 def small_cluster_settings(brokers: int) -> dict[str, str]:
-    """Replication of the internal topics as far as the brokers go; groups start without delay."""
+    """Return settings that replicate the internal topics as far as the brokers go, and start groups without delay."""
     factor = min(brokers, REPLICATION_FACTOR)
     return {
         "offsets.topic.replication.factor": str(factor),
@@ -300,7 +300,7 @@ class DevCluster:
         )
 
     def broker(self, broker_id: int) -> DevBroker:
-        """Raises CommandError for an id that no broker has."""
+        """Return the broker with this id. Raises CommandError for an id that no broker has."""
         if not 0 <= broker_id < len(self.brokers):
             raise CommandError(f"there is no broker {broker_id}: the broker ids are 0 to {len(self.brokers) - 1}")
         return self.brokers[broker_id]

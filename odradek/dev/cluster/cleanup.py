@@ -66,7 +66,7 @@ def apply_retention(cluster: DevCluster, clock: Clock, topic: str) -> None:
 
 
 def compact_logs(logs: LogManager, clock: Clock, topic: str) -> None:
-    """In a broker. Raises CommandError and LogError."""
+    """Compact this broker's logs of a topic now, and wait for the end. Raises CommandError and LogError."""
     cleaner, found = logs.cleaner, logs.logs_by_topic(topic)
     if cleaner is None:
         raise CommandError("log.cleaner.enable is false")
@@ -93,7 +93,10 @@ def compact_logs(logs: LogManager, clock: Clock, topic: str) -> None:
 
 
 def expire_segments(logs: LogManager, topic: str) -> int | None:
-    """In a broker. Returns the topic's `retention.ms`, or None without a replica. Raises CommandError and LogError."""
+    """Apply retention to this broker's logs of a topic now.
+
+    Returns the topic's `retention.ms`, or None without a replica. Raises CommandError and LogError.
+    """
     found = logs.logs_by_topic(topic)
     for log in found:
         if not log.config.delete:

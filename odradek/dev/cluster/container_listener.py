@@ -33,7 +33,10 @@ class ContainerListeners:
 
     @classmethod
     def plan(cls, choice: str, ports: Sequence[int], settings: Mapping[str, str], *, fixed: bool) -> ContainerListeners:
-        """`choice` is DOCKER or an IPv4 address of this machine. Raises CommandError."""
+        """Choose the listeners' address and ports.
+
+        `choice` is DOCKER or an IPv4 address of this machine. Raises CommandError.
+        """
         if taken := [key for key in _LISTENER_KEYS if key in settings]:
             raise CommandError(f"the listener for containers cannot be combined with {taken[0]}", exit_code=2)
         address, host = _docker_addresses() if choice == DOCKER else (_checked(choice), choice)
@@ -50,7 +53,10 @@ class ContainerListeners:
         return ",".join(f"{self.host}:{port}" for port in self.ports)
 
     def broker_settings(self, broker_id: int, protocol: str, local_address: str) -> dict[str, str]:
-        """Both listeners use the cluster's security protocol. Brokers reach each other on the local one."""
+        """Return a broker's listener settings.
+
+        Both listeners use the cluster's security protocol. Brokers reach each other on the local one.
+        """
         local, port = f"{protocol}://{local_address}", self.ports[broker_id]
         values = (
             f"{local},{self.name}://{self.address}:{port}",
@@ -61,7 +67,10 @@ class ContainerListeners:
 
 
 def _docker_addresses() -> tuple[str, str]:
-    """Docker Engine's containers reach the bridge's address; Docker Desktop forwards a name to the loopback."""
+    """Return the address to listen on, and the host by which containers reach it.
+
+    Docker Engine's containers reach the bridge's address; Docker Desktop forwards a name to the loopback.
+    """
     if platform.system() == "Linux":
         if (bridge := _bridge_address()) is not None:
             return bridge, bridge

@@ -31,7 +31,7 @@ def prepare_directory(directory: Path, brokers: int) -> None:
 
 
 def refuse_to_open(directory: Path, protocol: str) -> None:
-    """Raises CommandError if the directory's cluster has had logins, and `protocol` has none."""
+    """Raise CommandError if the directory's cluster has had logins, and `protocol` has none."""
     if not protocol.startswith("SASL") and os.path.exists(directory / "security" / "passwords.properties"):
         raise CommandError(
             f"{directory} has the data of a secured cluster, which everybody could read with {protocol}; start with "
@@ -41,7 +41,10 @@ def refuse_to_open(directory: Path, protocol: str) -> None:
 
 
 def _probe(directory: Path) -> None:
-    """On Windows, `tempfile` would take a denial for a name that is in use, and try other names for hours."""
+    """Check that the directory is writable, by creating and removing a file.
+
+    On Windows, `tempfile` would take a denial for a name that is in use, and try other names for hours.
+    """
     file = directory / f".probe-{random_hex(8)}"
     os.close(fs.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL))
     fs.unlink(file)

@@ -58,7 +58,10 @@ def apply_declared(
 
 
 def _roll_out(site: Site, declaration: Declaration, attempts: int = 3) -> Rollout:
-    """After a reset, a producer that is still running may be the first to create a topic."""
+    """Apply a declaration, and start over if somebody else makes one of its changes first.
+
+    After a reset, a producer that is still running may be the first to create a topic.
+    """
     rollout = prepare(site, declaration, probes_registry=False)
     rollout.require_no_problems(TOPIC_AND_GROUP_KEYS)
     try:
@@ -71,7 +74,10 @@ def _roll_out(site: Site, declaration: Declaration, attempts: int = 3) -> Rollou
 
 
 def _for_logins(declaration: Declaration, security: DevSecurity | None) -> Declaration:
-    """Without logins there are no users and ACLs. With them, every user gets the cluster's mechanism."""
+    """Adapt a declaration's users and ACLs to the cluster's security.
+
+    Without logins there are no users and ACLs. With them, every user gets the cluster's mechanism.
+    """
     if security is None or not security.has_users:
         return replace(declaration, users={}, acls={})
     users = {}

@@ -103,7 +103,10 @@ def _listen(host: str, port: int) -> socket.socket:
 
 @dataclass(frozen=True)
 class RegistryPlan:
-    """`directory` is the cluster's. With `restarts`, a registry that has exited is started by the next connection."""
+    """Says how to run a local cluster's registry.
+
+    `directory` is the cluster's. With `restarts`, a registry that has exited is started by the next connection.
+    """
 
     sockets: RegistrySockets
     directory: Path
@@ -115,7 +118,10 @@ class RegistryPlan:
 
 
 class DevRegistry:
-    """Call `look` regularly, and whenever a socket that it has registered with `selector` is readable."""
+    """Starts and watches the process of a local cluster's registry.
+
+    Call `look` regularly, and whenever a socket that it has registered with `selector` is readable.
+    """
 
     def __init__(
         self, plan: RegistryPlan, clock: Clock, tell: Callable[[str], None], selector: selectors.BaseSelector | None

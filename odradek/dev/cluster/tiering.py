@@ -18,7 +18,10 @@ _FEATURES_TIMEOUT_MS = 5_000
 
 
 def with_tiering(directory: Path, settings: Mapping[str, str]) -> dict[str, str]:
-    """`settings` over those of tiered storage. Creates the folder unless they name a store. Raises CommandError."""
+    """Return the settings of tiered storage, with `settings` on top.
+
+    It creates the store's folder unless they name a store. Raises CommandError.
+    """
     if settings.get(_TIERING_SWITCH, "true").strip().lower() != "true":
         raise CommandError(
             f"tiered storage cannot be combined with {_TIERING_SWITCH}={settings[_TIERING_SWITCH]}", exit_code=2

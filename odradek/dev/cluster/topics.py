@@ -32,7 +32,7 @@ class InitialTopic(NamedTuple):
 
     @classmethod
     def parse(cls, text: str, brokers: int) -> InitialTopic:
-        """`NAME[:PARTITIONS[:RF]]`. Raises CommandError."""
+        """Parse `NAME[:PARTITIONS[:RF]]` for a cluster of so many brokers. Raises CommandError."""
         found = re.fullmatch(r"([^:]*)(?::([1-9][0-9]{0,8})(?::([1-9][0-9]{0,8}))?)?", text)
         if found is None:
             raise CommandError(f"--topic {text!r} is not NAME[:PARTITIONS[:RF]], such as orders:6:3", exit_code=2)
@@ -66,7 +66,7 @@ def create_topic(
     replication_factor: int,
     config: Mapping[str, str],
 ) -> None:
-    """-1 stands for the brokers' defaults. Raises CommandError."""
+    """Create a topic, and wait until the brokers know it. -1 stands for their defaults. Raises CommandError."""
     with client_of(cluster) as client:
         _create(client, name, partitions, replication_factor, config, exist_ok=False)
     _wait(cluster, clock, name, known=True)
@@ -82,12 +82,15 @@ def _create(
 
 
 def delete_topic(cluster: DevCluster, clock: Clock, name: str) -> None:
-    """Raises CommandError."""
+    """Delete one topic, as `delete_topics` does. Raises CommandError."""
     delete_topics(cluster, clock, [name])
 
 
 def delete_topics(cluster: DevCluster, clock: Clock, names: list[str]) -> None:
-    """If all brokers run, the names can be used again when this returns. Raises CommandError."""
+    """Delete topics, and wait until the brokers know it.
+
+    If all brokers run, the names can be used again when this returns. Raises CommandError.
+    """
     with client_of(cluster) as client:
         for name, result in zip(names, admin.delete_topics(client, names, _TIMEOUT_MS), strict=True):
             check_code(*result, f"topic {name}")
@@ -100,7 +103,10 @@ def delete_topics(cluster: DevCluster, clock: Clock, names: list[str]) -> None:
 
 
 def _are_free(client: ClusterClient, names: list[str]) -> bool:
-    """A topic leaves the metadata before the controller has finished its deletion. A client may have recreated it."""
+    """Whether the deletion of these topics has finished.
+
+    A topic leaves the metadata before the controller has finished its deletion. A client may have recreated it.
+    """
     listed = {name for name, topic in client.metadata(names).topics.items() if not topic.error}
     topics = [CreatableTopic(name=name, num_partitions=1, replication_factor=1) for name in set(names) - listed]
     results = client.call_controller(CreateTopicsRequest(topics=topics, validate_only=True)).topics
@@ -115,7 +121,7 @@ def client_of(cluster: DevCluster) -> ClusterClient:
 
 
 def _wait(cluster: DevCluster, clock: Clock, name: str, *, known: bool) -> None:
-    """Until every broker that runs knows the topic, with a leader of each partition, or none does."""
+    """Wait until every running broker knows the topic and its leaders, or, if `known` is false, none knows it."""
 
     def agreed() -> bool:
         for broker in cluster.brokers:

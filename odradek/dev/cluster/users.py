@@ -90,7 +90,10 @@ def initial_acls(users: Iterable[str] = USERS) -> list[AclCreation]:
 
 
 def registry_denials() -> list[AclCreation]:
-    """Only super users may touch the registry's topics or fence its writer: a record there can erase any schema."""
+    """Return the ACLs that let only super users touch the registry's topics or fence its writer.
+
+    A record in those topics can erase any schema.
+    """
     resources = [(ResourceType.TOPIC, name) for name in ("_schemas", "_schemas-highest-ids")]
     resources.append((ResourceType.TRANSACTIONAL_ID, "odradek-registry-_schemas"))
     return [

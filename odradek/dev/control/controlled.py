@@ -67,7 +67,10 @@ class ControlledCluster:
             self._fail(str(error))
 
     def _fail(self, reason: str) -> None:
-        """Every request is answered with the reason from here on, until the clients have gone."""
+        """Mark the cluster as failed.
+
+        Every request is answered with the reason from here on, until the clients have gone.
+        """
         self._failure = reason
         self._tell(reason)
         if self._supervisor.registry is not None:

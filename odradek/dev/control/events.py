@@ -122,7 +122,7 @@ def rebalance(cluster: DevCluster, clock: Clock, group: str) -> None:
 
 
 def remove_member(cluster: DevCluster, clock: Clock, group: str, member_id: str) -> None:
-    """As at the end of its session. Nothing happens if the group has no such member."""
+    """Remove a member from its group, as the end of its session does. Nothing happens if there is no such member."""
     with client_of(cluster) as client:
         found = view(client, group)
         remove_members(client, replace(found, members=[each for each in found.members if each.member_id == member_id]))

@@ -33,12 +33,15 @@ class _Connection:
         self.buffer = bytearray()
 
     def leave(self) -> None:
-        """It keeps the cluster alive no longer; it is still answered, and its socket is open until the end."""
+        """Stop this connection from keeping the cluster alive. It is still answered, and stays open until the end."""
         self.is_known = False
 
 
 class ControlServer:
-    """Used from one thread. Its sockets are registered with ``selector``; whoever selects hands the keys to `serve`."""
+    """Accepts the connections and requests of the programs that steer a cluster.
+
+    Used from one thread. Its sockets are registered with ``selector``; whoever selects hands the keys to `serve`.
+    """
 
     def __init__(self, token: str, selector: selectors.BaseSelector) -> None:
         self._token = token.encode()
@@ -117,7 +120,10 @@ class ControlServer:
                 return
 
     def _take(self, connection: _Connection, line: bytes) -> bool:
-        """False for a client that does not know the token or the language."""
+        """Take one line, which is the token or a request.
+
+        Returns False if the client knows no token or sends no request.
+        """
         if not connection.is_known:
             connection.is_known = hmac.compare_digest(line, self._token)
             self.had_client = self.had_client or connection.is_known

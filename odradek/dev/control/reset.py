@@ -44,7 +44,10 @@ _EVERY_ACL: dict[str, Any] = {
 
 
 def reset(cluster: DevCluster, security: DevSecurity | None, clock: Clock, registry: DevRegistry | None) -> None:
-    """Every broker knows the result when this returns. Raises CommandError, OSError and ApiError."""
+    """Remove the cluster's topics and groups, and restore its initial configs, quotas and ACLs.
+
+    Every broker knows the result when this returns. Raises CommandError, OSError and ApiError.
+    """
     if down := [str(each.broker_id) for each in cluster.brokers if not each.is_active]:
         raise CommandError(f"nothing was reset: restart or resume broker {', '.join(down)} first")
     with cluster.client(cluster.brokers, _TIMEOUT_MS) as client:

@@ -14,7 +14,7 @@ _FILE = "control.json"
 
 
 def publish(directory: Path, port: int, token: str) -> None:
-    """Raises OSError."""
+    """Write the supervisor's port and token to the cluster's private file. Raises OSError."""
     write_private(directory / _FILE, json.dumps([port, token]).encode())
 
 

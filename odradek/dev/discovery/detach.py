@@ -36,10 +36,10 @@ def start_detached(arguments: Sequence[str]) -> tuple[int, str, str]:
 
 
 class DetachedOutput:
-    """For the detached process: the file that takes its output once it is ready. Kept if the cluster then fails."""
+    """Manages the file that takes a detached process's output once it is ready. The file stays if the cluster fails."""
 
     def __enter__(self) -> DetachedOutput:
-        """Raises CommandError."""
+        """Open the log file that takes the output. Raises CommandError."""
         try:
             notes_directory().mkdir(parents=True, exist_ok=True, mode=0o700)
             self._file = open(log_file(os.getpid()), "wb", opener=OPENER)
@@ -49,7 +49,7 @@ class DetachedOutput:
         return self
 
     def redirect(self) -> None:
-        """Closing the pipe is what lets the starting command return."""
+        """Send standard output and error to the file. Closing the pipe is what lets the starting command return."""
         for stream in (sys.stdout, sys.stderr):
             stream.flush()
             os.dup2(self._file.fileno(), stream.fileno())

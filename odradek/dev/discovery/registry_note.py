@@ -26,7 +26,10 @@ def registry_log(cluster_directory: Path) -> Path:
 
 @dataclass(frozen=True)
 class RegistryNote:
-    """`pid` is the supervisor's: a persistent directory may hold the file of an earlier run."""
+    """Tells other commands the registry's URLs and state.
+
+    `pid` is the supervisor's, since a persistent directory may hold the file of an earlier run.
+    """
 
     pid: int
     url: str
@@ -38,7 +41,7 @@ class RegistryNote:
 
     @classmethod
     def of(cls, cluster: RunningCluster) -> RegistryNote | None:
-        """None for a cluster without a registry."""
+        """Read the note of a running cluster. Returns None for a cluster without a registry."""
         try:
             note = cls(**json.loads(read_text(registry_directory(Path(cluster.directory)) / "note.json")))
         except (OSError, ValueError, TypeError):

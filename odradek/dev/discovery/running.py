@@ -47,7 +47,7 @@ class RunningCluster:
 
 
 def notes_directory() -> Path:
-    """``$XDG_STATE_HOME/odradek/dev``, else below ``~/.local/state``."""
+    """Return the directory of the notes: ``odradek/dev`` below ``$XDG_STATE_HOME``, or else ``~/.local/state``."""
     state = os.environ.get("XDG_STATE_HOME", "")
     base = Path(state) if os.path.isabs(state) else Path.home() / ".local" / "state"
     return base / "odradek" / "dev"
@@ -165,7 +165,7 @@ def _is_locked(fd: int) -> bool:
 
 
 def _remove_temporary(name: str) -> None:
-    """Only what `odradek dev` makes: a note is a file that others might have written."""
+    """Remove a temporary directory, but only one that `odradek dev` makes, since others might have written the note."""
     path = Path(name)
     if name and path.parent == Path(tempfile.gettempdir()) and path.name.startswith(TEMPORARY_PREFIX):
         discard_tree(path)

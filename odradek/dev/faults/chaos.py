@@ -39,7 +39,10 @@ class Shot(NamedTuple):
 
 @dataclass
 class Run:
-    """Equal seeds and tests hit the same requests, counted for each topic, group or id in order of appearance."""
+    """Holds the state of one test's run under chaos.
+
+    Equal seeds and tests hit the same requests, counted for each topic, group or id in order of appearance.
+    """
 
     seed: str
     test: str

@@ -28,7 +28,7 @@ APIS: Final = frozenset({*_FAMILIES, *OF_MEMBERS})
 
 
 class ChaosGate:
-    """For the requests of clients whose API is one of `APIS`. Thread-safe."""
+    """Draws the faults of chaos for clients' requests whose API is one of `APIS`. Thread-safe."""
 
     def __init__(self, file: ChaosFile, streams: Streams) -> None:
         self._file, self._streams = file, streams
@@ -48,7 +48,7 @@ class ChaosGate:
         return replace(kind.rule, api=request.spec.name)
 
     def _subject(self, request: Request, message: Any) -> str | None:
-        """None for a request that is never hit."""
+        """Return the topic, group or id for which a request is counted, or None if it is never hit."""
         match request.header.api_key:
             case ApiKey.PRODUCE:
                 return next((self._streams.name_of(each.name, each) for each in message.topic_data), None)

@@ -22,7 +22,10 @@ _MAX_DELAY_MS = 2**31
 
 
 def fault_changes(directory: Path, audit: AuditLog) -> dict[str, Reader]:
-    """By the name under which the page posts them. They need `Alter` on the cluster."""
+    """Return the console's changes of faults, by the name under which the page posts them.
+
+    They need `Alter` on the cluster.
+    """
 
     def ask(client: ClusterClient, question: Question, do: str, **arguments: Any) -> Any:
         described = client.call_any(DescribeClusterRequest(include_cluster_authorized_operations=True))

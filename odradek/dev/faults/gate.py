@@ -69,7 +69,7 @@ _EVENTS: Final = {
 
 
 class Gate:
-    """`handle` and `inline` take the place of the dispatcher's in the socket server."""
+    """Applies the faults to requests. The socket server calls its `handle` and `inline` instead of the dispatcher's."""
 
     def __init__(
         self, rules: RuleFile, chaos: chaos_gate.ChaosGate, broker: BrokerContext, serve: Serve, later: Later
@@ -120,7 +120,7 @@ class Gate:
         return bool(self._armed[CHAOS] or self._armed[STREAMS]) and key in chaos_gate.APIS
 
     def inline(self, rule: InlineRule) -> InlineRule:
-        """`rule`, except for the APIs that a fault waits for."""
+        """Wrap the rule for handling requests inline, so that it excludes the APIs that a fault waits for."""
         is_armed = self._is_armed
 
         def allows(key: int, predicate: Predicate | None, request: Request) -> bool:
@@ -141,7 +141,7 @@ class Gate:
             self._serve(request)
 
     def _is_of_a_client(self, request: Request) -> bool:
-        """False also for what the dispatcher refuses."""
+        """Whether a request is from a user's client. It is False also for what the dispatcher refuses."""
         header = request.header
         lowest, highest = self._broker.served_versions.get(header.api_key, (0, -1))
         if _OWN_CLIENTS.fullmatch(header.client_id or "") or not lowest <= header.api_version <= highest:

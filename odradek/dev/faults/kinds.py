@@ -9,9 +9,12 @@ from odradek.dev.faults.rules import Rule
 
 
 class Kind(NamedTuple):
-    """Users choose and spare faults by `name`, which similar kinds share. `cause` groups the failures in a run's
-    summary. `event` is unique, and takes the topic, group or id that was hit. The API of `rule` is that of the request.
-    `milder` is a kind that this one includes. A report gives each sentence of `advice` once."""
+    """Describes one kind of fault that chaos can draw.
+
+    Users choose and spare faults by `name`, which similar kinds share. `cause` groups the failures in a run's summary.
+    `event` is unique, and takes the topic, group or id that was hit. The API of `rule` is that of the request. `milder`
+    is a kind that this one includes. A report gives each sentence of `advice` once.
+    """
 
     name: str
     cause: str
@@ -280,7 +283,7 @@ def for_idempotent_producer(kind: Kind, *, is_first_batch: bool, is_transactiona
 
 
 def for_unacknowledged_write(kind: Kind) -> Kind:
-    """With acks=0, a producer learns of no fault, and repeats no write."""
+    """Reword a fault for a write with acks=0, whose producer learns of no fault and repeats no write."""
     return kind._replace(cause="a write with acks=0 was lost or late", advice=_RETRY)
 
 

@@ -64,7 +64,7 @@ class _Move:
 
 
 class Moves:
-    """`handle` stands before the dispatcher. Thread-safe."""
+    """Makes partitions move in a group's rebalances. Requests pass `handle` before the dispatcher. Thread-safe."""
 
     def __init__(self, broker: BrokerContext, serve: Serve, later: Later) -> None:
         self._broker, self._serve, self._later = broker, serve, later
@@ -76,7 +76,10 @@ class Moves:
     def start(
         self, group_id: str, on_done: Callable[[], None] = lambda: None, handover: Handover | None = None
     ) -> bool:
-        """False unless this broker coordinates such a group of the classic or the consumer protocol, with members."""
+        """Begin a rebalance in which partitions move.
+
+        Returns False unless this broker coordinates such a group of the classic or the consumer protocol, with members.
+        """
         coordinator = self._broker.group_coordinator
         group = coordinator.owned.find(group_id)
         if not isinstance(group, ClassicGroup | ConsumerGroup) or not group.members:
@@ -140,7 +143,10 @@ class Moves:
             (self._revoke if move.handover is None else self._withhold)(move, heartbeat, response)
 
     def _repeat_assignment(self, heartbeat: Any, response: Any) -> None:
-        """After a heartbeat has timed out, librdkafka does not ask for the assignment that it may have missed."""
+        """Put the member's current assignment into a heartbeat's response that has none.
+
+        After a heartbeat has timed out, librdkafka does not ask for the assignment that it may have missed.
+        """
         group = self._broker.group_coordinator.owned.find_as(heartbeat.group_id, ConsumerGroup)
         if group is not None and response.assignment is None and not response.error_code and response.member_epoch > 0:
             with group.lock:
@@ -157,7 +163,10 @@ class Moves:
             move.handover.on_return()
 
     def _note_taken(self, move: _Move) -> None:
-        """The partition of a handover is away from now on. The move is done when its consumer has learnt that."""
+        """Note that the partition of a handover is away from now on.
+
+        The move is done when its consumer has learnt that.
+        """
         move.returns_ms = self._broker.clock.monotonic_ms() + _AWAY_MS
         self._later(move.on_done, 2 * _HURRIED_HEARTBEAT_MS)
 
@@ -268,7 +277,7 @@ def _subscriptions(group: ClassicGroup, assignments: Mapping[str, bytes]) -> dic
 
 
 def _rotated(assignments: Mapping[str, T], topics: Mapping[str, frozenset[str]]) -> dict[str, T]:
-    """Each member gets the assignment of the next one that has the same topics."""
+    """Give each member the assignment of the next one that has the same topics."""
     peers: dict[frozenset[str], list[str]] = {}
     for member_id in sorted(assignments):
         peers.setdefault(topics[member_id], []).append(member_id)

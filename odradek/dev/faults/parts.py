@@ -147,7 +147,7 @@ class Selection:
         return {field.name: field for field in struct.FIELDS if self._version in field.versions}
 
     def _facts(self, entry: Any, kind: str) -> dict[str, Any]:
-        """By selector; an entry is a struct, or only its name or number."""
+        """Return an entry's values by selector. An entry is a struct, or only its name or number."""
         if not kind:
             return {}
         is_plain = isinstance(entry, str | int)

@@ -19,7 +19,10 @@ Handler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 
 
 def with_faults(directory: Path, handle: Handler) -> Handler:
-    """The requests of the console and of Odradek's commands are never hit."""
+    """Wrap the registry's handler so that it obeys the fault rules.
+
+    The requests of the console and of Odradek's commands are never hit.
+    """
     rules = RuleFile(directory)
 
     async def gate(request: web.BaseRequest) -> web.StreamResponse:

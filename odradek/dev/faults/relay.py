@@ -67,7 +67,7 @@ class Relay:
         self.request.continue_in_turn(work)
 
     def dispatch_again(self, request: Request) -> None:
-        """On the thread that the original would get."""
+        """Dispatch the request again, on the thread that the original would get."""
         self.request.handler = partial(_serve_again, request)
         self.request.dispatch_again()
 
@@ -93,5 +93,8 @@ class _Amending(Relay):
 def serve_amended(
     request: Request, serve: Serve, amend: Callable[[Any], int | None], later: Later | None = None
 ) -> None:
-    """`amend` changes the response in place. With `later`, it may return the milliseconds that the response waits."""
+    """Serve a request, and let `amend` change its response in place.
+
+    With `later`, `amend` may return the milliseconds that the response waits.
+    """
     serve(copy_of(request, request.message, _Amending(request, amend, later)))

@@ -91,7 +91,7 @@ class Rule:
         return {name: getattr(self, name) for name in SELECTORS if getattr(self, name) is not None}
 
     def __str__(self) -> str:
-        """As the arguments of `inject`."""
+        """Format the rule as the arguments of `inject`."""
         plain = asdict(Rule(self.api))
         given = asdict(replace(self, id=0, hits=0, skipped=0)).items()
         return ", ".join([self.api, *(f"{name}={value!r}" for name, value in given if value != plain[name])])
@@ -165,7 +165,7 @@ class RuleFile:
         self._rules.write_text(json.dumps({"last_id": 0, "rules": []}))
 
     def armed(self) -> mmap.mmap:
-        """By API key: not 0 while a rule for that API is active."""
+        """Map the file that has a byte for each API key, which is not 0 while a rule for that API is active."""
         with self._armed.open("rb") as file:
             return mmap.mmap(file.fileno(), _KEYS, access=mmap.ACCESS_READ)
 
@@ -209,7 +209,7 @@ class RuleFile:
             fs.pwrite(armed, bytes(key in keys for key in range(CHAOS)), 0)
 
     def add(self, rule: Rule) -> Rule:
-        """Every broker applies it when this returns. Raises CommandError."""
+        """Add a rule. Every broker applies it when this returns. Raises CommandError."""
         with self._changing() as rules:
             if len(rules) >= MAX_RULES:
                 raise CommandError(f"a cluster can have {MAX_RULES} faults; remove some first")

@@ -57,8 +57,11 @@ _Membership = tuple[str, str, int]
 
 
 class DevServer(BrokerServer):
-    """`directory` is the cluster's. Each line on the channel `control` is `[NUMBER, QUESTION, SUBJECT]`, and is
-    answered with `[NUMBER, ANSWER, ERROR]`. An answer with the number 0 says that the broker has started."""
+    """Runs a broker that obeys fault rules, and answers its supervisor's questions.
+
+    `directory` is the cluster's. Each line on the channel `control` is `[NUMBER, QUESTION, SUBJECT]`, and is answered
+    with `[NUMBER, ANSWER, ERROR]`. An answer with the number 0 says that the broker has started.
+    """
 
     def __init__(self, directory: Path, control: str, config: KafkaConfig, must_stop: Callable[[], bool]) -> None:
         super().__init__(config, must_stop=must_stop, make_socket_server=self._with_gate)
@@ -174,7 +177,10 @@ class _Memberships:
         """When each member of each group was first and last seen, in the order of the latter."""
 
     def note(self, group: str, member_id: str) -> None:
-        """Before a member's request is handled. The first request of most members has no id yet."""
+        """Record the group's members if this member id is new. Call it before the member's request is handled.
+
+        The first request of most members has no id yet.
+        """
         if member_id and (group, member_id) not in self._times:
             self._see(group, [member_id, *_member_ids(self._broker.group_coordinator.owned.find(group))])
 
@@ -196,5 +202,8 @@ class _Memberships:
 
 
 def _member_ids(group: Group | None) -> list[str]:
-    """Copying the keys is atomic, and the group's lock could hold up the event loop."""
+    """Return a group's member ids without taking its lock.
+
+    Copying the keys is atomic, and the group's lock could hold up the event loop.
+    """
     return list(group.members) if isinstance(group, ClassicGroup | ConsumerGroup | ShareGroup) else []

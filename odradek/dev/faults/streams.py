@@ -44,14 +44,14 @@ _MAGIC = 2
 
 
 class Streams:
-    """`serve` stands before `Moves.handle`. Thread-safe."""
+    """Interrupts fetches in mid-stream. Requests pass `serve` before `Moves.handle`. Thread-safe."""
 
     def __init__(self, rules: RuleFile, broker: BrokerContext, moves: Moves, later: Later) -> None:
         self._rules, self._broker, self._moves, self._later = rules, broker, moves, later
         self._file = ChaosFile(rules.directory)
 
     def note_groups(self) -> None:
-        """At the start of a run or a rule, for the consumers that are already there."""
+        """Record the consumers that are already there. Call it at the start of a run or a rule."""
         found = {each.group_id: _readers(each) for each in self._broker.group_coordinator.owned.all_groups()}
         with self._file.changing() as run:
             for name, (topics, clients) in found.items():
@@ -218,7 +218,10 @@ def _below(batch: RecordBatch, end: int) -> bytes:
 
 
 def _note_group(run: Run, name: str, topics: list[str], clients: list[str]) -> None:
-    """A rebalance affects every member, so a group with a spared client is spared."""
+    """Record the topics that a group reads, so that chaos can interrupt it.
+
+    A rebalance affects every member, so a group with a spared client is spared.
+    """
     if topics and not any(map(run.spares, clients)):
         run.topics[name] = topics
     else:

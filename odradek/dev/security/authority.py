@@ -27,7 +27,7 @@ _PEM = serialization.Encoding.PEM
 
 
 class Authority:
-    """Signs for localhost, 127.0.0.1 and the name of a broker's container."""
+    """Signs certificates for localhost, 127.0.0.1 and the name of a broker's container."""
 
     def __init__(self, private: Path, public: Path, now_ms: int) -> None:
         """The one of the file ``private``, made if it is not there; ``public`` gets its certificate."""

@@ -29,7 +29,7 @@ class ClientAccess:
     password: str = field(default="", repr=False)
 
     def java(self) -> dict[str, str]:
-        """For Java clients, Kafka's tools and `--command-config` of ours."""
+        """Return the settings for Java clients, Kafka's tools and our `--command-config`."""
         found = {"bootstrap.servers": self.bootstrap, "security.protocol": self.protocol}
         if self.authority is not None:
             found |= {"ssl.truststore.type": "PEM", "ssl.truststore.location": str(self.authority)}
@@ -39,7 +39,7 @@ class ClientAccess:
         return found
 
     def librdkafka(self) -> dict[str, str]:
-        """For confluent-kafka and the other libraries on librdkafka."""
+        """Return the settings for confluent-kafka and the other libraries on librdkafka."""
         found = {"bootstrap.servers": self.bootstrap, "security.protocol": self.protocol}
         if self.authority is not None:
             found["ssl.ca.location"] = str(self.authority)
@@ -76,7 +76,7 @@ class ClientFiles:
         return self.directory / f"{self.name}.spark.json"
 
     def write(self, access: ClientAccess) -> None:
-        """All of them, for nobody else to read."""
+        """Write the files for all kinds of clients, so that nobody else can read them."""
         write_private(self.java, format_properties(access.java(), "of odradek dev").encode("latin-1"))
         write_private(self.librdkafka, _json(access.librdkafka()))
         write_private(self.spark, _json(access.spark()))

@@ -11,7 +11,10 @@ _SHOWN = "alice"
 
 
 def client_texts(security: DevSecurity, bootstrap: str, *, shows_password: bool = False) -> str:
-    """Lines. With `shows_password` they hold the password of one user, who may write and create topics."""
+    """Return the text that tells people how to connect to the secured cluster.
+
+    With `shows_password`, it holds the password of one user, who may write and create topics.
+    """
     name = _SHOWN if security.has_users else security.names[0]
     access, files = security.access(name, bootstrap), security.files(name)
     if not shows_password:
@@ -36,5 +39,8 @@ def client_texts(security: DevSecurity, bootstrap: str, *, shows_password: bool 
 
 
 def _escaped(value: str) -> str:
-    """A path on Windows has backslashes, which Python and properties files would take for escapes."""
+    """Double the backslashes.
+
+    A path on Windows has backslashes, which Python and properties files would take for escapes.
+    """
     return value.replace("\\", "\\\\")

@@ -39,8 +39,11 @@ MECHANISM = "SCRAM-SHA-512"
 
 @dataclass(frozen=True)
 class DevSecurity:
-    """Of one cluster; ``protocol`` is that of its only listener, ``directory`` has its files. ``new`` are those whose
-    password was made at this start: what ZooKeeper has of them, if anything, is of another."""
+    """Holds the security settings of one cluster.
+
+    ``protocol`` is that of its only listener, and ``directory`` has its files. ``new`` are the users whose password was
+    made at this start, so any credential that ZooKeeper has for them is of another password.
+    """
 
     protocol: str
     directory: Path
@@ -56,7 +59,7 @@ class DevSecurity:
 
     @property
     def brokers_user(self) -> str:
-        """As whom brokers, and who looks after them, log in."""
+        """The user as whom the brokers, and the code that manages them, log in."""
         return BROKER
 
     @property
@@ -66,7 +69,7 @@ class DevSecurity:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """Whose configuration there is, the first may do everything."""
+        """The users who have client files. The first may do everything."""
         return tuple(dict.fromkeys((*USERS, *self.declared))) if self.has_users else (_CLIENT,)
 
     def files(self, name: str) -> ClientFiles:
@@ -91,7 +94,10 @@ class DevSecurity:
         return client_security(self.access(name, "").java(), clock)
 
     def broker_settings(self, broker_id: int, listeners: Sequence[str] = ()) -> dict[str, str]:
-        """Kafka's keys; `listeners` are the names of all, where it is not one with the name of the protocol."""
+        """Return a broker's security settings.
+
+        `listeners` names all its listeners, unless it has only one that is named after the protocol.
+        """
         settings = {} if listeners else {"security.inter.broker.protocol": self.protocol}
         if self.authority is not None:
             settings |= {

@@ -102,7 +102,7 @@ def library_folder() -> Path:
 
 
 def class_path(folder: Path) -> str:
-    """Only what the server needs: a folder of Spark's has hundreds of jars."""
+    """Return a class path with only the jars that the server needs, since a folder of Spark's has hundreds."""
     return os.pathsep.join(str(jar) for jar in sorted(folder.glob("*.jar")) if jar.name.startswith(_USEFUL))
 
 
@@ -173,7 +173,7 @@ class _ServerProcess:
         return is_serving(self.host, self.port)
 
     def wait_until_ready(self, clock: Clock, timeout_ms: int = 20_000) -> None:
-        """Until it serves requests. Raises CommandError with the end of its log when it does not."""
+        """Wait until the server serves requests. Raises CommandError with the end of its log if it does not."""
         if not wait_until(self.is_ready, clock, timeout_ms):
             raise CommandError(f"ZooKeeper did not respond on {self.connect}:\n{self.process.log_tail()}")
 

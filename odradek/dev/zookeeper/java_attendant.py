@@ -17,7 +17,7 @@ _TAIL_BYTES = 4_096
 
 
 def main(host: str, port: str, log: str, temporary: str = "") -> None:
-    """Until Java has ended."""
+    """Announce when ZooKeeper is ready, wait until Java has ended, and remove its temporary directory."""
     try:
         while not answers_srvr(host, int(port)):
             if select.select([0], [], [], _LOOK_S)[0]:

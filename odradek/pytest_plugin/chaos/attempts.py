@@ -34,7 +34,10 @@ class Fired(NamedTuple):
 
 
 class Doubt(Enum):
-    """A failure under a further seed may have another cause than its faults. The values are the summary's words."""
+    """Says why a failure under a further seed may have another cause than its faults.
+
+    The values are the summary's words.
+    """
 
     UNCHECKED = "may need a test that this seed omitted"
     DEPENDENT = "also failed without faults, in a run that omitted earlier tests"
@@ -121,7 +124,10 @@ class Attempt:
 
     @property
     def is_complete(self) -> bool:
-        """The last report is of the teardown, or is the one that pytest-xdist makes for a crashed worker."""
+        """Whether all reports of the attempt have arrived.
+
+        The last report is of the teardown, or is the one that pytest-xdist makes for a crashed worker.
+        """
         return not self.awaits_result and self.reports[-1].when not in ("setup", "call")
 
 

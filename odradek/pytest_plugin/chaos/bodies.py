@@ -130,7 +130,10 @@ def _facts_of_body(item: pytest.Item) -> dict[str, object]:
 
 @contextlib.contextmanager
 def _around_method(item: Any, body: _Body) -> Iterator[None]:
-    """unittest runs `setUp`, `tearDown` and the cleanups within pytest's call, so only the method gets chaos."""
+    """Apply chaos around the test method of a unittest case.
+
+    unittest runs `setUp`, `tearDown` and the cleanups within pytest's call, so only the method gets chaos.
+    """
     case, method = item.instance, item.obj
 
     def plain(*arguments: object, **keywords: object) -> object:

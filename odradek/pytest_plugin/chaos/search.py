@@ -23,7 +23,7 @@ _RECENT: Final = 2, 10
 
 
 class Verdict(Enum):
-    """The values are the words of the summary."""
+    """Says how a search has ended. The values are the words of the summary."""
 
     GUILTY = "explained"
     WITHOUT_FAULTS = "also fails without faults"
@@ -75,7 +75,7 @@ class Search:
         self.wanted: Rerun | None = next(self._steps)
 
     def take(self, attempt: Attempt | None) -> None:
-        """None stands for a rerun that did not finish."""
+        """Take the result of a rerun, and choose the next one. None stands for a rerun that did not finish."""
         self.runs += 1
         if attempt is None:
             self.wanted = None
@@ -123,7 +123,10 @@ class Search:
         yield everything
 
     def _search_among(self, attempts: list[Attempt], *, must_repeat: bool = False) -> Steps[Verdict]:
-        """With `must_repeat`, it begins with all faults, which rules these tests out in one rerun."""
+        """Search these tests' faults for the smallest set that repeats the failure, and return the verdict.
+
+        With `must_repeat`, it begins with all faults, which rules these tests out in one rerun.
+        """
         self._tests, self._harmless, hits = [each.name for each in attempts], {frozenset()}, hits_of(attempts)
         if must_repeat and not (yield from self._any_fails([hits])):
             return Verdict.NOT_REPEATABLE
@@ -205,7 +208,10 @@ def _suspects(hits: list[Hit], tests: list[str]) -> list[Hit]:
 
 
 def _moved_up(kept: list[Hit], hits: list[Hit]) -> list[Hit]:
-    """Without a fault, its retry is not sent either, so the later requests for its subject come one place earlier."""
+    """Renumber the kept faults for a rerun that lacks the other hits.
+
+    Without a fault, its retry is not sent either, so the later requests for its subject come one place earlier.
+    """
     gone = [each for each in set(hits).difference(kept) if each.shot.kind.is_retried]
 
     def moved(test: str, shot: Shot) -> Hit:

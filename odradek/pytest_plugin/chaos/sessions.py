@@ -123,7 +123,10 @@ class Sessions:
 
 @contextlib.contextmanager
 def without_stderr() -> Iterator[None]:
-    """While this process waits, the clients that its tests have left open keep logging that their broker is gone."""
+    """Discard standard error within the block.
+
+    While this process waits, the clients that its tests have left open keep logging that their broker is gone.
+    """
     with open(os.dup(_STDERR), "wb") as original, open(os.devnull, "wb") as nowhere:
         os.dup2(nowhere.fileno(), _STDERR)
         try:

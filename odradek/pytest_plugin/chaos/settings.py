@@ -29,7 +29,7 @@ class Choice(NamedTuple):
         return is_all_spared(self.chosen, self.spared)
 
     def amended(self, faults: object = (), spare: object = ()) -> Choice:
-        """`faults` replaces the chosen kinds, and `spare` adds to what is spared."""
+        """Return a changed choice: `faults` replaces the chosen kinds, and `spare` adds to what is spared."""
         words = _words(spare)
         clients = [each for each in words if each.startswith(_CLIENT)]
         return Choice(

@@ -39,7 +39,7 @@ class Order(NamedTuple):
 
     @classmethod
     def receive(cls, channel: socket.socket) -> Order:
-        """Raises an error if the owner has given up."""
+        """Read an order and its descriptors from the channel. Raises an error if the owner has given up."""
         size, (directory, *received), _, _ = socket.recv_fds(channel, _SIZE.size, _MAX_DESCRIPTORS)
         with channel.makefile("rb") as file:
             command, environment, numbers, tied = from_json(file.read(*_SIZE.unpack(size)))
@@ -51,7 +51,10 @@ class Order(NamedTuple):
 
 
 def send_descriptors(channel: socket.socket, data: bytes, descriptors: list[int]) -> None:
-    """`socket.send_fds` drops its flags, and a user's process may not ignore SIGPIPE."""
+    """Send data with file descriptors, without risking SIGPIPE.
+
+    `socket.send_fds` drops its flags, and a user's process may not ignore that signal.
+    """
     rights = struct.pack(f"{len(descriptors)}i", *descriptors)
     channel.sendmsg([data], [(socket.SOL_SOCKET, socket.SCM_RIGHTS, rights)], socket.MSG_NOSIGNAL)
 

@@ -15,7 +15,10 @@ _REAPING_S = 5.0
 
 
 class Fork:
-    """It has the methods of `subprocess.Popen`. As there, the id is not reused until the status has been read."""
+    """Controls a forked server with the methods of `subprocess.Popen`.
+
+    As there, the process id is not reused until the status has been read.
+    """
 
     def __init__(self, channel: socket.socket, pid: int) -> None:
         self.pid = pid
@@ -29,7 +32,7 @@ class Fork:
         return self.returncode
 
     def wait(self, timeout: float | None = None) -> int:
-        """Raises `subprocess.TimeoutExpired`."""
+        """Wait for the server to exit, and return its status. Raises `subprocess.TimeoutExpired`."""
         self._read_status(None if timeout is None else max(0, timeout))
         if self.returncode is None:
             raise subprocess.TimeoutExpired(str(self.pid), timeout or 0)

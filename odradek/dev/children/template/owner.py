@@ -51,7 +51,10 @@ class Template:
         """A server would end with the last reference to its channel."""
 
     def prepare(self) -> None:
-        """Call before each cluster. Replaces the template if it has died, or if two in a row have other conditions."""
+        """Start the template, or replace it if it has died or two clusters in a row have had other conditions.
+
+        Call it before each cluster.
+        """
         if not _may_fork(os.environ):
             return
         with self._lock, contextlib.suppress(OSError):
@@ -144,7 +147,7 @@ class Template:
             )
 
     def _place(self, requests: socket.socket, order: Order) -> Fork:
-        """Raises OSError, after giving the template up."""
+        """Have the template fork a server for the order. If that fails, give the template up and raise OSError."""
         ours, theirs = socket.socketpair()
         with contextlib.ExitStack() as on_failure:
             on_failure.enter_context(ours)
@@ -163,7 +166,10 @@ class Template:
 
 
 def _may_fork(environment: Mapping[str, str]) -> bool:
-    """Only on Linux: the system libraries of macOS do not survive a fork."""
+    """Whether servers may be forked from a template.
+
+    That needs Linux: macOS's system libraries do not survive a fork.
+    """
     return not uses_pipe() and environment.get(SWITCH, "") in ("", "0")
 
 
@@ -187,7 +193,7 @@ def conditions(environment: Mapping[str, str]) -> object:
 
 
 def _present(*names: str) -> list[Path]:
-    """A kernel or a sandbox may lack some of these files."""
+    """Return those of the thread's named files that exist. A kernel or a sandbox may lack some."""
     return [_THREAD / name for name in names if os.path.lexists(_THREAD / name)]
 
 

@@ -65,7 +65,10 @@ def _fork_server(channel: socket.socket, order: Order) -> None:
 
 
 def _keep(server: int, channel: socket.socket, *, tied: bool) -> NoReturn:
-    """The server stays a zombie until the owner has closed the channel, so that no signal can hit another process."""
+    """Watch a forked server, report its end to the owner, and exit.
+
+    The server stays a zombie until the owner has closed the channel, so that no signal can hit another process.
+    """
     woken, wake = os.pipe2(os.O_NONBLOCK)
     signal.set_wakeup_fd(wake)
     signal.signal(signal.SIGCHLD, lambda *_: None)
