@@ -41,7 +41,7 @@ Connect = Callable[[str, str, str], ClusterClient]
 
 
 class Operation(IntEnum):
-    """Kafka's codes."""
+    """Lists the ACL operations that the registry checks, with Kafka's codes."""
 
     WRITE = 4
     DELETE = 6
@@ -66,7 +66,10 @@ class Caller:
         return True
 
     async def require(self, operation: Operation, subject: str) -> None:
-        """Raises RestError. A context, and the empty string, stand for the cluster."""
+        """Raise RestError unless the caller has the permission on the subject.
+
+        A context, and the empty string, stand for the cluster.
+        """
 
 
 class _User(Caller):
@@ -87,7 +90,10 @@ class _User(Caller):
         return {subject for subject, topic in topics.items() if known[topic] >> operation & 1}
 
     async def may_describe_any(self, subjects: Iterable[str]) -> bool:
-        """Thousands of subjects may share a schema, so the brokers are asked only until one is allowed."""
+        """Whether the user may describe at least one of the subjects.
+
+        Thousands of subjects may share a schema, so the brokers are asked only until one is allowed.
+        """
         unknown = []
         for subject in subjects:
             operations = self._topics.get(acl_topic(subject))
@@ -156,7 +162,10 @@ class Logins:
             self._pending -= 1
 
     def _finish(self, key: bytes, login: asyncio.Task[Caller]) -> None:
-        """Only a successful login stays, and displaces another."""
+        """Forget a login that has failed.
+
+        Only a successful one stays, and displaces the oldest if there are too many.
+        """
         if login.cancelled() or login.exception() is not None:
             self._sessions.pop(key, None)
         elif len(self._sessions) > MAX_SESSIONS:

@@ -167,7 +167,10 @@ class Comparisons:
     async def _imported(
         self, subject: str, schema: Schema, wanted: rules.Wanted, *, normalize: bool
     ) -> Version | Schema:
-        """Like `_admitted`. Another registry has accepted the schema, so one that cannot be parsed is kept as it is."""
+        """Return the matching version or the schema to store for an import, as `_admitted` does for a registration.
+
+        Another registry has accepted the schema, so one that cannot be parsed is kept as it is.
+        """
         state, context = self._state, context_of(subject)
         if not schema.text.strip():
             raise InvalidSchemaError("the schema is empty")
@@ -258,7 +261,7 @@ class Comparisons:
         return [each for each in found if _distance(each.schema, schema) == closest]
 
     async def _prints_of(self, version: Version) -> _Prints | None:
-        """None for a stored schema that cannot be parsed."""
+        """Return the cached digests of a stored version, or None if its schema cannot be parsed."""
         if version not in self._prints:
             try:
                 prints = _Prints.of(await self._pool.parse(self._source(version)))
@@ -272,7 +275,10 @@ class Comparisons:
         return self._prints[version]
 
     async def _verdict(self, caller: Caller, schema: Schema, versions: list[Version], config: Json) -> Verdict:
-        """The reasons are those of the first version that conflicts."""
+        """Check a schema's compatibility with these versions.
+
+        The reasons are those of the first version that conflicts.
+        """
         uncompared = []
         for version in versions:
             try:
@@ -335,5 +341,5 @@ def _latest(versions: list[Version]) -> Schema | None:
 
 
 def _shape(schema: Schema, *, normalize: bool) -> Schema:
-    """Everything but the text. Normalizing ignores the order of references."""
+    """Return the schema without its text. Normalizing ignores the order of references."""
     return schema._replace(text="", references=tuple(sorted(schema.references)) if normalize else schema.references)

@@ -26,7 +26,10 @@ _REFUSALS = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.INVALID_REPLICATION
 
 
 class HighestIds:
-    """Every call blocks, and only one may run at a time. They raise CommandError, ApiError and OSError."""
+    """Keeps the highest schema ids in a topic of their own.
+
+    Every call blocks, and only one may run at a time. They raise CommandError, ApiError and OSError.
+    """
 
     def __init__(self, schemas: SchemasTopic, settings: ProducerSettings) -> None:
         self._schemas = schemas

@@ -45,7 +45,7 @@ class Schema(NamedTuple):
 
     @classmethod
     def of(cls, fields: Json) -> Schema:
-        """From a record's value or a request's body. Raises ValueError."""
+        """Build a schema from a record's value or a request's body. Raises ValueError."""
         references = tuple(
             Reference(field(each, "name", str), field(each, "subject", str), field(each, "version", int))
             for each in field(fields, "references", list, [])
@@ -116,12 +116,12 @@ class Key(NamedTuple):
 
     @classmethod
     def of(cls, fields: Json) -> Key:
-        """Raises ValueError."""
+        """Build a key from the fields of a record's key. Raises ValueError."""
         kind = field(fields, "keytype", str)
         return cls(kind, field(fields, "subject", str, ""), field(fields, "version", int) if kind == SCHEMA else 0)
 
     def encoded(self) -> bytes:
-        """Confluent's spelling, so that compaction treats its records and ours as the same key."""
+        """Encode the key in Confluent's spelling, so that compaction treats its records and ours as the same key."""
         subject = f',"subject":{json.dumps(self.subject, ensure_ascii=False)}' if self.subject else ""
         rest = f'"version":{self.version},"magic":1' if self.kind == SCHEMA else '"magic":0'
         return _bytes(f'{{"keytype":"{self.kind}"{subject},{rest}}}')
@@ -169,7 +169,7 @@ def field(fields: Any, name: str, kind: type, default: Any = None) -> Any:
 
 
 def check_type(value: Any, kind: type, name: str) -> None:
-    """Raises ValueError."""
+    """Check that the field `name` has exactly this type. Raises ValueError otherwise."""
     if type(value) is not kind:
         raise ValueError(f"the field {name} must be {_KINDS[kind]}")
 

@@ -205,19 +205,22 @@ def delete_subject(state: State, subject: str, *, permanent: bool) -> Change:
 
 
 def _resolves_to(state: State, version: Version) -> bool:
-    """False if another registry has given the id to a second schema since."""
+    """Whether a version's id still resolves to its schema. Another registry may have given the id to a second one."""
     return state.with_id(version.context, version.id)[-1].schema == version.schema
 
 
 def _erased(state: State, versions: list[Version]) -> list[Record]:
-    """Tombstones, and the highest id, which must outlast their compaction."""
+    """Return the records that erase versions: tombstones, and the highest id, which must outlast their compaction."""
     context = versions[0].context
     keys = [Key(SCHEMA, each.subject, each.version) for each in versions]
     return [ids_record(context, state.highest_ids[context]), *(each for key in keys for each in state.tombstones(key))]
 
 
 def _check_unreferenced(state: State, versions: Iterable[Version], *, permanent: bool) -> None:
-    """A soft-deleted schema still resolves by id, so it keeps its references from permanent deletion."""
+    """Raise RestError if other schemas refer to the versions that are to be deleted.
+
+    A soft-deleted schema still resolves by id, so it keeps its references from permanent deletion.
+    """
     doomed = dict.fromkeys(versions)
     for version in doomed:
         ids = {each.id for each in state.referrers(version) if each not in doomed and (permanent or not each.deleted)}

@@ -62,7 +62,7 @@ def mode_of(state: State, scope: str) -> str:
 
 
 def own_config(state: State, scope: str) -> Json:
-    """Raises RestError for a subject or context without a config."""
+    """Return the config that is set for exactly this scope. Raises RestError for a subject or context without one."""
     if scope and scope not in state.configs:
         raise RestError(
             Code.NO_SUBJECT_CONFIG, f"Subject '{scope}' does not have subject-level compatibility configured"
@@ -71,7 +71,7 @@ def own_config(state: State, scope: str) -> Json:
 
 
 def own_mode(state: State, scope: str) -> str:
-    """Raises RestError for a subject or context without a mode."""
+    """Return the mode that is set for exactly this scope. Raises RestError for a subject or context without one."""
     if scope and scope not in state.modes:
         raise RestError(Code.NO_SUBJECT_MODE, f"Subject '{scope}' does not have subject-level mode configured")
     return state.modes.get(scope, READWRITE)
@@ -89,7 +89,7 @@ def check_writable(state: State, scope: str) -> None:
 
 
 def set_config(state: State, scope: str, request: Json) -> Change:
-    """Fields that the request leaves out keep their values."""
+    """Return the change that sets a scope's config. Fields that the request leaves out keep their values."""
     check_subject(scope, may_be_context=True)
     try:
         request = with_typed_contracts(request)
@@ -137,7 +137,7 @@ def set_mode(state: State, scope: str, request: Json, *, force: bool) -> Change:
 
 
 def delete_mode(state: State, scope: str, *, recursive: bool) -> Change:
-    """With `recursive`, a context's subjects lose their modes too."""
+    """Return the change that deletes a scope's mode. With `recursive`, a context's subjects lose their modes too."""
     context, name = split(scope)
     inner = [each for each in state.modes if recursive and not name and each != scope and context_of(each) == context]
     if scope and scope not in state.modes and not inner:
@@ -201,7 +201,10 @@ def _layered(default: Any, own: str, override: Any) -> str:
 
 
 def _merged(lower: Any, upper: Any) -> Any:
-    """Properties and tags merge by key, rules by name, and sensitive keys as a set."""
+    """Merge two values of metadata or rules, of which `upper` wins.
+
+    Properties and tags merge by key, rules by name, and sensitive keys as a set.
+    """
     if isinstance(lower, dict) and isinstance(upper, dict):
         return lower | upper
     if isinstance(lower, list) and isinstance(upper, list):

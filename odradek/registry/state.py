@@ -22,7 +22,7 @@ _KNOWN = (
 
 
 class State:
-    """Only `apply` and `reserve` change it. Not thread-safe."""
+    """Holds the registry's subjects, configs and modes. Only `apply` and `reserve` change it. Not thread-safe."""
 
     def __init__(self) -> None:
         self.subjects: dict[str, dict[int, Version]] = {}
@@ -43,7 +43,7 @@ class State:
         """The keys that another registry has spelled differently. Compaction needs a tombstone for each."""
 
     def versions(self, subject: str, *, deleted: bool = False) -> list[Version]:
-        """In ascending order. `deleted` includes the soft-deleted ones."""
+        """Return a subject's versions in ascending order. `deleted` includes the soft-deleted ones."""
         found = self.subjects.get(subject, {})
         return [each for _, each in sorted(found.items()) if deleted or not each.deleted]
 
@@ -51,7 +51,7 @@ class State:
         return self.subjects.get(subject, {}).get(number)
 
     def with_id(self, context: str, schema_id: int) -> list[Version]:
-        """The most recently written comes last."""
+        """Return the versions that have this id. The most recently written comes last."""
         return self._by_id.get((context, schema_id), [])
 
     def with_guid(self, guid: str) -> list[Version]:

@@ -102,7 +102,10 @@ class Epoch:
 
 
 class Store:
-    """`load`, then run `follow` as a task. `threads` makes an executor with the given name and size."""
+    """Keeps the state up to date with the topic, and commits changes to it.
+
+    Call `load`, and then run `follow` as a task. `threads` makes an executor with the given name and size.
+    """
 
     def __init__(self, topic: SchemasTopic, me: Writer, threads: Callable[[str, int], Executor]) -> None:
         self.state = State()
@@ -125,7 +128,7 @@ class Store:
 
     @property
     def is_writer(self) -> bool:
-        """As far as this instance knows; only the brokers know for certain."""
+        """Whether this instance is the writer, as far as it knows. Only the brokers know for certain."""
         return self._epoch is not None and self.state.writer == self.me
 
     @property

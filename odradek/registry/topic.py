@@ -42,7 +42,10 @@ class UnsafePolicyError(CommandError):
 
 
 class SchemasTopic:
-    """`open`, then `poll` on one thread. The other methods are thread-safe."""
+    """Creates, checks and reads the registry's topic.
+
+    Call `open`, and then `poll` on one thread. The other methods are thread-safe.
+    """
 
     def __init__(self, client: ClusterClient, name: str) -> None:
         self.client = client
@@ -90,7 +93,7 @@ class SchemasTopic:
         self._closed = True
 
     def check_identity(self) -> None:
-        """Raises TopicLostError if the topic was deleted and created again.
+        """Check that the topic has not been deleted and created again. Raises TopicLostError if it has.
 
         Only the leader is asked: it has the records, and any other broker may hang without harm to the topic.
         """
@@ -103,7 +106,7 @@ class SchemasTopic:
             raise self._lost("was deleted and created again")
 
     def check_policy(self, timeout_ms: int | None = None) -> None:
-        """Raises UnsafePolicyError, ApiError and OSError."""
+        """Check that the topic is only compacted. Raises UnsafePolicyError, ApiError and OSError."""
         name = self.partition.topic
         (result,) = describe_configs(self.client, TOPIC_RESOURCE, [name], ["cleanup.policy"], timeout_ms)
         if result.error_code:
@@ -142,7 +145,10 @@ class SchemasTopic:
         return [record for records, _ in parts for record in records], self._position
 
     def _once_known(self, ask: Callable[[], T]) -> T:
-        """Brokers hear of a new topic one after the other."""
+        """Repeat a call until the broker knows the topic, or the time is over.
+
+        Brokers hear of a new topic one after the other.
+        """
         clock = self.client.clock
         deadline = clock.monotonic_ms() + self.client.request_timeout_ms
         while True:

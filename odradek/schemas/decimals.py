@@ -26,5 +26,5 @@ def unscaled_decimal(unscaled: bytes, scale: int) -> decimal.Decimal:
 
 
 def decimal_text(unscaled: bytes, scale: int) -> str:
-    """`unscaled_decimal` as text."""
+    """Format the value of `unscaled_decimal` as text."""
     return format(unscaled_decimal(unscaled, scale), "f" if abs(scale) <= _MAX_PLAIN_SCALE else "E")

@@ -14,7 +14,7 @@ _FLOAT = struct.Struct("f")
 
 
 def to_decimal(precision: int, scale: int) -> Callable[[Any], decimal.Decimal]:
-    """For an integer or a Decimal."""
+    """Return a function that converts an integer or a Decimal to this precision and scale, without rounding."""
     context = decimal.Context(prec=precision, traps=[decimal.Inexact, decimal.InvalidOperation])
     step = decimal.Decimal(f"1E-{scale}")
 
@@ -40,14 +40,20 @@ def to_float(value: int) -> float:
 
 
 def json_double(value: int | float) -> float:
-    """JavaScript writes a large double as its shortest digits, filled up with zeros."""
+    """Convert a JSON number to a double, or raise ValueError if no double stands for it.
+
+    JavaScript writes a large double as its shortest digits, filled up with zeros.
+    """
     if isinstance(value, float) or abs(value) <= _SAFE or decimal.Decimal(repr(float(value))) == value:
         return float(value)
     return to_double(value)
 
 
 def json_integer(value: int | float) -> int:
-    """A number with a point or an exponent was parsed as a double, which may have changed a large one."""
+    """Convert a JSON number to an integer, or raise ValueError if it may not be exact.
+
+    A number with a point or an exponent was parsed as a double, which may have changed a large one.
+    """
     if isinstance(value, float) and not value.is_integer():
         raise ValueError(f"{value} is not an integer")
     if isinstance(value, float) and abs(value) >= _SAFE:

@@ -60,7 +60,10 @@ def _saved_response(text: str) -> Json | None:
 
 
 def _kind_of(text: str, suffix: str) -> str:
-    """Avro schemas are often named `.json`, and as JSON Schemas they would mean something else. Raises ValueError."""
+    """Tell from a file's text and suffix whether it is Avro, Protobuf or JSON Schema.
+
+    Avro schemas are often named `.json`, and as JSON Schemas they would mean something else. Raises ValueError.
+    """
     if suffix != ".json" and not text.lstrip().startswith(("{", "[", '"')):
         return PROTOBUF
     value = load_json(text)

@@ -100,7 +100,10 @@ def _codec(schema: Schema, message: str | None) -> _Codec:
 
 
 def _codec_or_reason(schema: Schema) -> _Codec | str:
-    """A failure is cached too, so that a bad schema is not compiled again for every record."""
+    """Return a schema's codec, or the reason why it has none.
+
+    A failure is cached too, so that a bad schema is not compiled again for every record.
+    """
     try:
         return _codec(schema, None)
     except MissingPackageError:

@@ -1,4 +1,7 @@
-"""Avro's resolution ignores logical types, so a reader applies its own scale or unit to the writer's number."""
+"""Finds the changes between two Avro schemas that still resolve, but give the data another meaning.
+
+Avro's resolution ignores logical types, so a reader applies its own scale or unit to the writer's number.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,10 @@ _OF_BYTES = {("bytes", "big-decimal"), ("fixed", "duration"), ("fixed", "uuid")}
 
 
 def changes(reader: AvroSchema, writer: AvroSchema) -> Iterator[Reason]:
-    """Each pair of types is reported at the first place that has it."""
+    """Yield the places where the reader would give the writer's data another meaning.
+
+    Each pair of types is reported at the first place that has it.
+    """
     pending = deque([(simple_name(label(expanded(reader, reader.root))), reader.root, writer.root)])
     seen = set()
     while pending:

@@ -44,7 +44,7 @@ class _Resolution:
         self._reused: set[tuple[object, ...]] = set()
 
     def compare(self, reader: Type, writer: Type) -> list[Reason]:
-        """The places are relative to the two types."""
+        """Return why the reader's type cannot read the writer's. The places are relative to the two types."""
         pair = tuple(each if isinstance(each, str) else id(each) for each in (reader, writer))
         if pair in self._results:
             self._reused.add(pair)

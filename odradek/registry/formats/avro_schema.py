@@ -54,7 +54,10 @@ class AvroSchema:
         self.root = self._document(source.text)
 
     def printed(self) -> Parsed:
-        """The faults are those of its own types, not of its references."""
+        """Return the schema's printed forms and its faults.
+
+        The faults are those of its own types, not of its references.
+        """
         own = [each for name, each in self.named.items() if name not in self._referenced]
         return Parsed(
             self._text(self._referenced, normalize=False),

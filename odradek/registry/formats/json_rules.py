@@ -48,7 +48,10 @@ class _Proof:
         self._exclusions: dict[tuple[int, int], Node] = {}
 
     def compare(self, reader: Parts, writer: Parts, kind: str | None = None) -> list[Reason]:
-        """The places are relative to the value. With `kind`, only the writer's values of that type count."""
+        """Return why the reader refuses values that the writer allows.
+
+        The places are relative to the value. With `kind`, only the writer's values of that type count.
+        """
         key = (tuple(map(id, reader)), frozenset(map(id, writer)), kind)
         if key in self._proven or key in self._refuted:
             return self._refuted.get(key, [])

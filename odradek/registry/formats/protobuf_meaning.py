@@ -1,4 +1,7 @@
-"""A Protobuf payload has only numbers, so a reader applies its own types, names and defaults to them."""
+"""Finds the changes between two Protobuf schemas that still decode, but give the data another meaning.
+
+A Protobuf payload has only numbers, so a reader applies its own types, names and defaults to them.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,10 @@ from odradek.schemas.protobuf.meaning import is_displaced, is_lossy, misread_sym
 
 
 def changes(reader: ProtobufSchema, writer: ProtobufSchema) -> Iterator[Reason]:
-    """For the messages that both have, and those that their fields lead to."""
+    """Yield the fields to which the reader would give another meaning than the writer.
+
+    It covers the messages that both have, and those that their fields lead to.
+    """
     readable = messages_of(reader)
     pairs = [(each, readable[name]) for name, each in messages_of(writer).items() if name in readable]
     for written, read in reachable_fields(pairs):

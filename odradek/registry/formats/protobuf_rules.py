@@ -144,7 +144,10 @@ def _local_name(message: Any) -> str:
 
 
 def _moves_into_oneofs(reader: dict[int, _Field], writer: dict[int, _Field]) -> Iterator[Reason]:
-    """A oneof keeps only the last of its fields, so the writer must not be able to set two of them."""
+    """Yield a reason for each of the reader's oneofs that joins fields which the writer has apart.
+
+    A oneof keeps only the last of its fields, so the writer must not be able to set two of them.
+    """
     members: dict[str, list[int]] = {}
     for number, field in reader.items():
         if field.oneof is not None and number in writer:

@@ -50,7 +50,7 @@ class ProtobufSchema:
         ]
 
     def printed(self) -> Parsed:
-        """Text that the descriptor does not hold in full stays as it is."""
+        """Return the schema's printed forms. Text that the descriptor does not hold in full stays as it is."""
         if (text := self._unprintable) is not None:
             return Parsed(text, text, outline=outline(text), faults=tuple(self._faults))
         text = proto_text(normalized(self.file), self.pool)

@@ -134,7 +134,7 @@ class _Printer:
         )
 
     def _field(self, field: Any, implied: Any) -> list[str]:
-        """`implied` is the message that a map or a group declares."""
+        """Return the lines that declare a field. `implied` is the message that a map or a group declares."""
         options = self._options(field)
         if field.json_name and field.json_name != json_name(field.name):
             options.insert(0, f"json_name = {_quoted(field.json_name)}")
@@ -192,13 +192,19 @@ class _Printer:
         ]
 
     def _custom_name(self, name: str) -> str:
-        """The leading dot is written only where it is needed, because the text decides a schema's id and GUID."""
+        """Return the printed name of a custom option.
+
+        The leading dot is written only where it is needed, because the text decides a schema's id and GUID.
+        """
         if name not in self._option_names:
             self._option_names[name] = f"(.{name})" if self._is_shadowed(name) else f"({name})"
         return self._option_names[name]
 
     def _is_shadowed(self, name: str) -> bool:
-        """protoc looks for the first part of a name in the innermost scope first."""
+        """Whether protoc would resolve a name without a leading dot to something nearer.
+
+        protoc looks for the first part of a name in the innermost scope first.
+        """
         first, dot, _ = name.partition(".")
         pool = self._pool
         files = [pool.FindFileByName(self._file.name)]

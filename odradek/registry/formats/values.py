@@ -46,7 +46,7 @@ class Source(NamedTuple):
     """The name and text of every direct and indirect reference, each after those that it refers to."""
 
     def check_limits(self) -> None:
-        """Raises InvalidSchemaError for an unknown kind, text that is not Unicode, or an exceeded size limit."""
+        """Raise InvalidSchemaError for an unknown kind, text that is not Unicode, or an exceeded size limit."""
         if self.kind not in KINDS:
             raise InvalidSchemaError(f"the schema type {self.kind} is not one of {', '.join(KINDS)}")
         if len(self.references) > MAX_REFERENCES:

@@ -93,7 +93,10 @@ class Api:
         return [{"subject": subject, "version": version} for subject, version in call.page(found)]
 
     async def schema_by_guid(self, call: Call) -> Json:
-        """A GUID does not cover the schema type, so a later schema may share it. It must not replace the first."""
+        """Return the first schema with the GUID.
+
+        A GUID does not cover the schema type, so a later schema may share it. That one must not replace the first.
+        """
         version = (await self._with_guid(call))[0]
         return await self._formatted(call, version, version.schema.fields() | {"guid": call.path["guid"].lower()})
 
@@ -202,7 +205,10 @@ class Api:
         return {"mode": find(self._state, await _readable_scope(call))}
 
     async def set_mode(self, call: Call) -> Any:
-        """Any mode needs the cluster's permission, because IMPORT chooses ids that all subjects share."""
+        """Set the mode of a subject, a context or the registry.
+
+        Any mode needs the cluster's permission, because IMPORT chooses ids that all subjects share.
+        """
         await call.caller.require(Operation.ALTER_CONFIGS, "")
         decide = partial(settings.set_mode, self._state, call.subject(), call.body(), force=call.flag("force"))
         return await self._writes.apply(call, call.subject(), decide)
@@ -284,7 +290,7 @@ class Api:
         return await self._formatted(call, version, _fields(version))
 
     async def _require_format(self, call: Call, version: Version) -> None:
-        """Writing out a schema's references reveals them."""
+        """Require Describe on a schema's references if the requested format would reveal them."""
         if (call.query.get("format", "").lower(), version.schema.kind) == ("resolved", "AVRO"):
             await _require_describe(call, rules.referenced_subjects(self._state, version.context, version.schema))
 

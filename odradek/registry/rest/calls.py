@@ -61,7 +61,7 @@ class Call:
             raise RestError(Code.REQUEST_TIMEOUT, "The client has disconnected")
 
     def headers(self) -> dict[str, str]:
-        """For forwarding. The writer checks the user's permissions again."""
+        """Return the headers with which to forward this request. The writer checks the user's permissions again."""
         login = {"Authorization": self.authorization} if self.authorization else {}
         actor = self.actor
         sender = {"X-Forwarded-For": forwarded_for(actor.forwarded_for, actor.address), "User-Agent": actor.client_id}
@@ -148,13 +148,16 @@ def _invalid_version(text: str) -> RestError:
 
 
 def integer(text: str) -> int | None:
-    """None unless the text is a 32-bit decimal number."""
+    """Parse a 32-bit decimal number. Returns None for any other text."""
     digits = text.removeprefix("-")
     return int(text) if len(digits) <= 10 and digits.isascii() and digits.isdigit() and int(digits) <= MAX_INT else None
 
 
 def _check_extent(body: Json) -> None:
-    """Metadata and rules are stored, so every instance must be able to read them back."""
+    """Refuse a body that is too deep or too large, or has a number that is not finite.
+
+    Metadata and rules are stored, so every instance must be able to read them back.
+    """
     level: list[Any] = [body]
     count = 0
     for _ in range(MAX_BODY_DEPTH):

@@ -18,7 +18,7 @@ _METHODS = ("GET", "POST", "PUT", "DELETE")
 
 
 class Metrics:
-    """Used on the event loop."""
+    """Counts the registry's requests, and reports its metrics. It is used on the event loop."""
 
     def __init__(self, store: Store, comparisons: Comparisons) -> None:
         self._store = store

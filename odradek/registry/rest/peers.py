@@ -33,7 +33,10 @@ class Relayed(NamedTuple):
 
 
 class Peers:
-    """With `tls`, only writers at https addresses are contacted, because requests carry passwords."""
+    """Forwards requests to the writer.
+
+    With `tls`, only writers at https addresses are contacted, because requests carry passwords.
+    """
 
     def __init__(self, me: Writer, tls: ssl.SSLContext | None) -> None:
         self._me = me
@@ -46,7 +49,7 @@ class Peers:
         await self._session.close()
 
     async def forward(self, writer: Writer, method: str, target: str, headers: dict[str, str], body: bytes) -> Relayed:
-        """Raises NotWriterError if the writer has to be replaced."""
+        """Send a request to the writer, and return its response. Raises NotWriterError if it has to be replaced."""
         if writer.url == self._me.url or not await self._is_alive(writer):
             raise NotWriterError
         sending = asyncio.create_task(self._send(writer, method, target, headers, body))

@@ -134,7 +134,10 @@ class Front:
             self._audit.record(call.actor, changes_of(route, call, error))
 
     async def _read(self, route: Route, call: Call) -> Any:
-        """Another instance may have acknowledged what this one has not read yet, so a miss is tried again."""
+        """Serve a read, and catch up with the topic if it misses.
+
+        Another instance may have acknowledged what this one has not read yet, so a miss is tried again.
+        """
         try:
             return await route.handler(self._api, call)
         except RestError as error:

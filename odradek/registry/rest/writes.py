@@ -38,7 +38,7 @@ class Writes:
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
 
     async def apply(self, call: Call, scope: str, decide: Callable[[], Change]) -> Any:
-        """`run` for a request without slow checks."""
+        """Carry out a write that needs no slow checks, as `run` does."""
 
         async def prepare() -> Callable[[], Change]:
             return decide
@@ -98,7 +98,7 @@ class Writes:
         return None
 
     async def _back_off(self) -> None:
-        """Random, so that two instances do not keep fencing each other."""
+        """Sleep for a random time, so that two instances do not keep fencing each other."""
         await asyncio.sleep(self._chance.random() * _BACKOFF_S)
 
 

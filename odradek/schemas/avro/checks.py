@@ -23,7 +23,10 @@ class _FaultError(Exception):
 
 
 def check_payload(number: int, root: AvroType, payload: bytes) -> None:
-    """Raises RecordError. A payload that nests too deeply is left to the reader."""
+    """Check a payload against Avro's specification.
+
+    Raises RecordError. A payload that nests too deeply is left to the reader.
+    """
     try:
         _skip(root, payload, 0, iter(range(_MAX_EMPTY + len(payload))))
     except _FaultError as fault:
@@ -34,7 +37,10 @@ def check_payload(number: int, root: AvroType, payload: bytes) -> None:
 
 
 def _skip(avro: AvroType, data: bytes, at: int, empty: Iterator[int]) -> int:
-    """`empty` has an item for each record that may still take no bytes."""
+    """Check the value at `at`, and return the position after it.
+
+    `empty` has an item for each record that may still take no bytes.
+    """
     kind, start = avro.kind, at
     if kind == "record":
         for field in avro.fields:

@@ -31,7 +31,7 @@ class _Form(enum.Enum):
 
 
 class AvroCodec:
-    """For one schema, or a `part` of it. Raises UnsupportedSchemaError."""
+    """Decodes and encodes the payloads of one schema, or of a `part` of it. Raises UnsupportedSchemaError."""
 
     def __init__(self, schema: Schema, part: AvroType | None = None) -> None:
         self._id = schema.id
@@ -50,7 +50,7 @@ class AvroCodec:
         return any(each.kind == "array" for each in branches)
 
     def decode(self, payload: bytes) -> Any:
-        """Raises RecordError."""
+        """Return the JSON form of a payload. Raises RecordError."""
         payload = with_length(self._root, payload)
         check_payload(self._id, self._root, payload)
         try:
@@ -61,7 +61,7 @@ class AvroCodec:
             raise
 
     def encode(self, value: Any) -> bytes:
-        """Raises RecordError."""
+        """Return the payload of a value in its JSON form. Raises RecordError."""
         import fastavro
 
         stream = io.BytesIO()

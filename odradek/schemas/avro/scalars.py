@@ -32,7 +32,7 @@ _FRACTION = re.compile(r"(?<=\d\d:\d\d:\d\d)[.,](\d+)")
 
 
 def scalar_to_json(avro: AvroType, value: Any) -> Any:
-    """Raises ValueError."""
+    """Convert a scalar that fastavro has read to its JSON form. Raises ValueError."""
     kind = avro.kind
     if kind in _PLAIN:
         return value
@@ -53,7 +53,10 @@ def scalar_to_json(avro: AvroType, value: Any) -> Any:
 
 
 def scalar_from_json(avro: AvroType, value: Any, *, is_default: bool) -> Any:
-    """A default in a schema has Avro's own form, in which bytes are Latin-1 text. Raises ValueError."""
+    """Convert a scalar from its JSON form to the value that fastavro writes.
+
+    A default in a schema has Avro's own form, in which bytes are Latin-1 text. Raises ValueError.
+    """
     if isinstance(value, RoundedFloat):
         value = value.text if avro.logical == "decimal" else float(value)
     kind, given = avro.kind, type(value)
@@ -95,7 +98,7 @@ def _check_range(kind: str, number: int) -> None:
 
 
 def _shortest(value: float) -> float:
-    """0.1 rather than 0.10000000149011612: the fewest digits that give the same 32 bits."""
+    """Round to the fewest digits that give the same 32 bits, such as 0.1 for 0.10000000149011612."""
     bits = _FLOAT.pack(value)
     for digits in range(6, 10):
         short = float(f"{value:.{digits}g}")

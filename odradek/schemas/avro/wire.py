@@ -23,7 +23,9 @@ def is_tagged(union: AvroType) -> bool:
 
 
 class ReadingSchema:
-    """A tagged union's value is read as ``{"bN": value}``, where N is the index of the branch.
+    """Builds the schema with which fastavro reads a payload.
+
+    A tagged union's value is read as ``{"bN": value}``, where N is the index of the branch.
 
     fastavro's compiled reader overflows the stack on a deeply nested value. A record type is therefore defined again
     for each depth, and below MAX_DEPTH stands an enum without symbols, which fails with an IndexError.
@@ -73,7 +75,10 @@ class ReadingSchema:
 
 
 class WritingSchema:
-    """A union's value is written as ``(branch_name(branch), value)``. The caller limits the depth of values."""
+    """Builds the schema with which fastavro writes a payload.
+
+    A union's value is written as ``(branch_name(branch), value)``. The caller limits the depth of values.
+    """
 
     def __init__(self, root: AvroType) -> None:
         from fastavro import parse_schema

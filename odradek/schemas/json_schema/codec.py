@@ -17,14 +17,14 @@ _ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(","
 
 
 class JsonCodec:
-    """For one schema. Raises UnsupportedSchemaError."""
+    """Decodes, encodes and validates the payloads of one schema. Raises UnsupportedSchemaError."""
 
     def __init__(self, schema: Schema) -> None:
         self._id = schema.id
         self._validate = validator(schema)
 
     def decode(self, payload: bytes) -> Any:
-        """Numbers keep their stored text for `exact_json`. Raises RecordError."""
+        """Parse and validate a payload. Numbers keep their stored text for `exact_json`. Raises RecordError."""
         try:
             value = parse_json(payload)
         except ValueError as error:
@@ -36,7 +36,7 @@ class JsonCodec:
         return json.loads(payload, parse_float=as_written)
 
     def encode(self, value: Any) -> bytes:
-        """Raises RecordError."""
+        """Validate a value, and return its payload. Raises RecordError."""
         try:
             payload = exact_json(value, _ENCODER).encode()
             if payload.count(b"[") + payload.count(b"{") > MAX_DEPTH and measure(value)[0] > MAX_DEPTH:

@@ -39,9 +39,10 @@ class LinearPattern:
 
 @functools.lru_cache(1024)
 def linear(pattern: str) -> LinearPattern | None:
-    """Of a pattern in Python's spelling. None for what RE2 lacks: backreferences and most lookarounds.
+    """Compile a pattern in Python's spelling for RE2, which matches in linear time.
 
-    None for every pattern where google-re2 is absent, as it is by default on Windows and musl. Schemas must work there.
+    Returns None for what RE2 lacks: backreferences and most lookarounds. It returns None for every pattern where
+    google-re2 is absent, as it is by default on Windows and musl. Schemas must work there.
     """
     try:
         import re2
@@ -63,7 +64,10 @@ def _spelled(part: str) -> str:
 
 
 def _conditions(pattern: str) -> list[tuple[list[str], bool]]:
-    """``^(?=A)(?!B)C`` matches where ``^A`` and ``^C`` do, and ``^B`` does not."""
+    """Split a pattern's leading lookaheads into patterns of their own, each with whether it must match.
+
+    ``^(?=A)(?!B)C`` matches where ``^A`` and ``^C`` do, and ``^B`` does not.
+    """
     parts, ends, depth, is_in_set = _PART.findall(pattern), [], 0, False
     for at, part in enumerate(parts):
         if not is_in_set:
@@ -88,12 +92,15 @@ def _conditions(pattern: str) -> list[tuple[list[str], bool]]:
 
 
 class _TooSlowError(BaseException):
-    """No handler of the validators may take it for their own."""
+    """Ends a validation that takes too long. It is no `Exception`, so that no handler of the validators catches it."""
 
 
 def limited(validate: Callable[[Any], Any]) -> Callable[[Any], Any]:
-    """Raises ValueError after the limit. Only a main thread gets signals, but Spark's workers, the commands and the
-    console's decoding process all validate there."""
+    """Wrap a validator so that it raises ValueError after a limit of processor time.
+
+    Only a main thread gets signals, but Spark's workers, the commands and the console's decoding process all validate
+    there.
+    """
 
     def validate_limited(value: Any) -> Any:
         if threading.current_thread() is not threading.main_thread() or not hasattr(signal, "SIGVTALRM"):

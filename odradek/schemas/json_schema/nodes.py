@@ -62,7 +62,10 @@ class _Draft(NamedTuple):
 
 
 def _objects_only(specification: Any) -> Any:
-    """The library takes the arrays in a ``dependencies`` for schemas if its first value is one."""
+    """Adapt a draft's specification so that only objects count as subschemas.
+
+    The library takes the arrays in a ``dependencies`` for schemas if its first value is one.
+    """
     return type(specification)(
         name=specification.name,
         id_of=specification.id_of,
@@ -82,7 +85,7 @@ _DRAFTS = {
 
 
 class Translation:
-    """Of a parsed schema with its parsed references by name. Raises TranslationError."""
+    """Translates a parsed schema, with its parsed references by name, into nodes. Raises TranslationError."""
 
     def __init__(self, document: Any, references: Iterable[tuple[str, Any]]) -> None:
         self.formats: dict[int, str] = {}
@@ -322,7 +325,7 @@ def _modernized(schema: dict[str, Any], draft: _Draft) -> dict[str, Any]:
 
 
 def _check_no_empty_cycle(root: Node) -> None:
-    """A validator would never finish with a schema that applies itself to the same value."""
+    """Refuse a schema that applies itself to the same value, with which a validator would never finish."""
     graph: dict[int, list[int]] = {}
     pending = [root]
     while pending:

@@ -31,7 +31,10 @@ _CATEGORY_NAMES = {
 
 @functools.lru_cache(1024)
 def python_pattern(pattern: str) -> str:
-    """Raises re.error for one that Python cannot express, such as a Unicode script."""
+    """Translate a schema's pattern into Python's syntax.
+
+    Raises re.error for one that Python cannot express, such as a Unicode script.
+    """
     parts, is_in_set = [], False
     given = ["", *_PART.findall(pattern), ""]
     for before, part, after in zip(given, given[1:], given[2:], strict=False):

@@ -14,7 +14,10 @@ _BY_NAME = frozenset({"$defs", "definitions", "dependencies", "patternProperties
 
 
 def bundled(root: Any, references: Mapping[str, Any]) -> Any:
-    """`references` are parsed schemas by reference name. A ``$ref`` to anything else is left as it is."""
+    """Embed the referenced schemas in the root schema, and make each ``$ref`` to them a local pointer.
+
+    `references` are parsed schemas by reference name. A ``$ref`` to anything else is left as it is.
+    """
     if not references or not isinstance(root, Mapping):
         return root
     places = {name: f"#/{_BUNDLED}/{number}" for number, name in enumerate(references)}
@@ -42,7 +45,10 @@ def _base(schema: Any, name: str) -> str:
 
 
 def _rewritten(schema: Any, local: Callable[[str], str]) -> Any:
-    """Ids are dropped: they would change what the pointers are relative to."""
+    """Copy a schema, with `local` applied to each ``$ref``.
+
+    Ids are dropped: they would change what the pointers are relative to.
+    """
     if isinstance(schema, list):
         return [_rewritten(each, local) for each in schema]
     if not isinstance(schema, Mapping):

@@ -127,7 +127,10 @@ def _by_python_pattern(schemas: dict[str, Node]) -> dict[str, Node]:
 
 
 def _needs_jsonschema(node: Node) -> bool:
-    """fastjsonschema would follow a ``$ref`` within a listed value."""
+    """Whether a node needs the jsonschema library, because fastjsonschema cannot validate it.
+
+    fastjsonschema would follow a ``$ref`` within a listed value.
+    """
     return not _BEYOND_DRAFT_7.isdisjoint(node) or any(isinstance(each, dict | list) for each in node.get("enum", ()))
 
 

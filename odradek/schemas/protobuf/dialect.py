@@ -26,7 +26,7 @@ class _Token:
 
 @dataclass
 class _Statement:
-    """`tokens` reach to its end, and `words` up to its body or semicolon."""
+    """Holds one statement of a ``.proto`` file. `tokens` reach to its end, and `words` up to its body or semicolon."""
 
     words: list[str]
     tokens: list[_Token] = field(default_factory=list)
@@ -42,7 +42,7 @@ class _Statement:
 
     @property
     def name(self) -> _Token:
-        """Of a field or an enum value."""
+        """The token that names this field or enum value."""
         return self.tokens[self.words.index("=") - 1]
 
     def erase(self) -> None:
@@ -51,7 +51,7 @@ class _Statement:
 
 
 def tokens_of(text: str) -> list[str]:
-    """Without comments."""
+    """Split ``.proto`` text into its tokens, without comments."""
     return [token for _, token in _TOKEN.findall(text) if token]
 
 
@@ -102,7 +102,7 @@ def respelled(text: str, *, rooted: bool = False) -> str:
 
 
 def reduced(text: str, is_known: Callable[[str], bool], more_imports: list[str]) -> str:
-    """Only what decides the encoding, with names that protoc accepts. Unknown imports are left out."""
+    """Reduce a file to what decides the encoding, with names that protoc accepts. Unknown imports are left out."""
     file = _parsed(respelled(text))
     imports = imports_of(text)
     is_proto3 = any(each.words[0] == "syntax" and "proto3" in each.words[-1] for each in file.body or ())
@@ -132,7 +132,7 @@ def reduced(text: str, is_known: Callable[[str], bool], more_imports: list[str])
 
 
 def outline(text: str) -> str:
-    """Equal for texts that differ only in layout and in an order that means nothing.
+    """Return a form that is equal for texts that differ only in layout and in an order that means nothing.
 
     Messages keep their order, because records name them by index. So do enum values: the first is the default.
     """
@@ -157,7 +157,10 @@ def json_name(name: str) -> str:
 
 
 def _parsed(text: str) -> _Statement:
-    """Text that breaks the grammar yields some tree, and protoc then reports it."""
+    """Parse a file into a tree of statements.
+
+    Text that breaks the grammar yields some tree, and protoc then reports it.
+    """
     tokens = [_Token(*each) for each in _TOKEN.findall(text)]
     file = _Statement(["file"], tokens, [])
     blocks: list[tuple[_Statement, int]] = [(file, 0)]
@@ -227,7 +230,10 @@ def _keep_options(bracketed: list[_Token], is_kept: Callable[[list[str]], bool])
 
 
 def _settle_enums(scope: _Statement, *, is_proto3: bool) -> None:
-    """To protoc, the values of all enums of a scope are siblings, and proto3 needs 0 first."""
+    """Rewrite the enums of a scope so that protoc accepts them.
+
+    To protoc, the values of all enums of a scope are siblings, and proto3 needs 0 first.
+    """
     taken = {each.words[-1] for kind in ("message", "enum") for each in scope.within(kind)}
     taken |= {each.name.text for each in scope.numbered()}
     for enum in scope.within("enum"):

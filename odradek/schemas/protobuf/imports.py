@@ -77,7 +77,7 @@ def _fill_meta(file: Any) -> None:
 
 
 def _add_message(messages: Any, name: str, /, **fields: str) -> Any:
-    """Fields are numbered from 1 in the order given."""
+    """Add a message with these fields. Fields are numbered from 1 in the order given."""
     message = messages.add(name=name)
     for number, (field, kind) in enumerate(fields.items(), 1):
         _add_field(message.field, field, number, kind)

@@ -19,7 +19,10 @@ def message_to_json(message: Any) -> Any:
 
 
 def serialized(message: Any) -> bytes:
-    """Raises ValueError. The library can crash the process while it names the required fields that are missing."""
+    """Serialize a message deterministically. Raises ValueError if required fields are missing.
+
+    They are looked up here, because the library can crash the process while it names them.
+    """
     if not message.IsInitialized():
         missing = ",".join(_missing(message))
         raise ValueError(f"Message {message.DESCRIPTOR.full_name} is missing required fields: {missing}")

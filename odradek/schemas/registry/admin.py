@@ -53,10 +53,13 @@ class Version(NamedTuple):
 
 
 class RegistryAdmin(HttpRegistry):
-    """Subjects without a context are in that of `subject`. The methods raise RegistryError."""
+    """Lists and changes a registry's subjects, versions and settings.
+
+    Subjects without a context are in that of `subject`. The methods raise RegistryError.
+    """
 
     def subjects(self, *, deleted: bool = False) -> list[str]:
-        """Sorted. They are those of all contexts, unless the client has one."""
+        """Return the sorted subjects of all contexts, or of the client's context if it has one."""
         own = context_of(self.subject or "")
         found: set[str] = set()
         for context in [own] if own else ["", *self.contexts()]:
@@ -82,7 +85,7 @@ class RegistryAdmin(HttpRegistry):
             raise
 
     def versions(self, subject: str, *, deleted: bool = False) -> list[int]:
-        """Ascending; empty for an unknown subject."""
+        """Return a subject's version numbers in ascending order, or none for an unknown subject."""
         try:
             return sorted(self._list(f"{self._path('subjects', subject)}/versions", int, deleted=deleted))
         except RefusedError as error:
@@ -182,7 +185,7 @@ class RegistryAdmin(HttpRegistry):
         self._call("PUT", self._path("config", scope), dict, config)
 
     def mode(self, scope: str, *, inherited: bool = False) -> str:
-        """Empty if none is set."""
+        """Return a scope's mode, or the empty string if none is set."""
         return str(self._setting("mode", scope, inherited).get("mode", ""))
 
     def set_mode(self, scope: str, mode: str) -> None:
@@ -246,7 +249,10 @@ class RegistryAdmin(HttpRegistry):
         return retried(f"{path}?{urlencode(given)}" if given else path, ask)
 
     def _retried_deletion(self, path: str, ask: Callable[[str, str], Any]) -> Any:
-        """A retry is refused if an earlier attempt has taken effect, so its error alone would mislead."""
+        """Send a deletion with retries, and say so in the error if its outcome is unknown.
+
+        A retry is refused if an earlier attempt has taken effect, so its error alone would mislead.
+        """
         may_be_done = False
 
         def attempt(base: str, target: str) -> Any:

@@ -56,7 +56,7 @@ class Schema(NamedTuple):
     """In an order in which each comes after those that it refers to."""
 
     def check_kind(self, message: str | None) -> None:
-        """Raises UnsupportedSchemaError for an unknown kind, or if a message is named outside Protobuf."""
+        """Raise UnsupportedSchemaError for an unknown kind, or if a message is named outside Protobuf."""
         if message is not None and self.kind != PROTOBUF:
             raise UnsupportedSchemaError(f"a message was named, but schema {self.id} is {self.kind}, not Protobuf")
         if self.kind not in (AVRO, PROTOBUF, JSON):
@@ -190,7 +190,7 @@ class HttpRegistry:
         raise RegistryError(f"the request for {path} to {name} failed: {failures[-1]}")
 
     def _attempt(self, name: str, ask: Callable[[], _T]) -> _T:
-        """Raises OSError for what is worth another try."""
+        """Make one attempt at a request. Raises OSError for what is worth another try."""
         with self.patience.attempt(name):
             try:
                 found = ask()
@@ -203,7 +203,7 @@ class HttpRegistry:
         return found
 
     def _send(self, method: str, base: str, path: str, body: bytes | None = None) -> http_client.Answer:
-        """Raises OSError and ValueError for what is worth another try."""
+        """Send one HTTP request. Raises OSError and ValueError for what is worth another try."""
         if not base.startswith(("http://", "https://")):
             raise ValueError(f"{base} is not an http: or https: URL")
         headers = {"Accept": _MEDIA_TYPE}
@@ -216,7 +216,10 @@ class HttpRegistry:
         return http_client.send(method, url, headers | {"Content-Type": _MEDIA_TYPE}, body, tls, *limits)
 
     def _ask(self, base: str, path: str) -> dict[str, Any]:
-        """Raises as `_send`."""
+        """Get a path from the registry at `base`, and return the response's JSON object.
+
+        Raises like `_send`, and RegistryError if the registry refuses or lacks it.
+        """
         status, body = self._send("GET", base, path)
         if status == 404 and path.startswith(_GUIDS) and _error_code(body) not in _NOT_FOUND:
             # Older registries lack the route, but a proxy responds like this during an outage, which may just end.

@@ -46,7 +46,7 @@ class _Inventory:
 
     @classmethod
     def read(cls, registry: RegistryAdmin, report: Report | None = None) -> _Inventory:
-        """With `report`, a version that the registry does not return is left out."""
+        """Read all versions of a registry. With `report`, a version that the registry does not return is left out."""
         found = cls({}, set())
         for subject in registry.subjects(deleted=True):
             numbers = registry.versions(subject, deleted=True)
@@ -74,7 +74,10 @@ class CopyPlan:
 
 
 def plan_copy(source: RegistryAdmin, target: RegistryAdmin, report: Report) -> CopyPlan:
-    """Only reads. Raises RegistryError, also if the target uses an id or a version for another schema."""
+    """Plan what to copy from the source to the target, and change nothing.
+
+    Raises RegistryError, also if the target uses an id or a version for another schema.
+    """
     wanted = _Inventory.read(source, report)
     plan = _plan_versions(wanted, _Inventory.read(target), target, report)
     deleting = {each.subject for each in plan.deletions}  # deleting the last version also deletes the subject's config
@@ -198,7 +201,10 @@ def _conflicts(wanted: list[Version], held: _Inventory, target: RegistryAdmin, r
 
 
 def _holds(target: RegistryAdmin, version: Version, content: Json) -> bool:
-    """Registries print a schema differently, so the target decides when the texts differ."""
+    """Whether a version in the target has this content.
+
+    Registries print a schema differently, so the target decides when the texts differ.
+    """
     if version.content == content:
         return True
     if {**version.content, "schema": ""} != {**content, "schema": ""}:

@@ -16,16 +16,17 @@ _MISSES = 8
 
 
 def for_one_batch(registry: Registry, *known_ids: int) -> Registry:
-    """For records that have been fetched already, so that the registry has had their schemas before this call.
+    """Return a view of the registry that saves requests for the unknown ids of one batch.
 
-    `known_ids` exist in the registry, although this process may not have fetched them.
+    The records must have been fetched already, so that the registry has had their schemas before this call. `known_ids`
+    exist in the registry, although this process may not have fetched them.
     """
     return _BatchRegistry(**vars(registry), known_ids=known_ids) if type(registry) is HttpRegistry else registry
 
 
 @dataclass
 class _BatchRegistry(HttpRegistry):
-    """After a few unknown ids it asks for the registry's highest, and no longer for those above it."""
+    """Looks up the ids of one batch. After a few unknown ones it asks for the highest id, and skips those above."""
 
     known_ids: tuple[int, ...] = ()
     _misses = 0

@@ -4,7 +4,10 @@ import contextlib
 
 
 class Patience:
-    """This default suits a command: it adds nothing to the first few attempts, and reports nothing."""
+    """Decides how long a registry's client retries during an outage, and whom it tells.
+
+    This default suits a command: it adds nothing to the first few attempts, and reports nothing.
+    """
 
     def limit_ms(self) -> int:
         """Return for how long a request that fails is repeated."""
