@@ -25,7 +25,7 @@ sys.meta_path.insert(0, FINDER)
 
 
 def __getattr__(name: str) -> object:
-    """`Cluster` and `ClusterError`, imported when they are asked for: pytest imports this package at every start."""
+    """Import `Cluster` and `ClusterError` only on first use, since pytest imports this package at every start."""
     if name in __all__:
         from odradek import cluster
 

@@ -24,7 +24,7 @@ _LOGIN = "/security/broker.properties"
 
 
 def report(path: Path, clock: Clock, problem: str | None, plaintext: tuple[str, int] | None = None) -> None:
-    """For the broker. `plaintext` is the address of a listener that anyone may use."""
+    """Write the broker's readiness for the health check. `plaintext` is a listener's address that anyone may use."""
     # healthcheck.sh matches these keys in this order, and has no monotonic clock.
     times = {"at": clock.monotonic_ms(), "wall_s": clock.wall_ms() // 1000}
     write_private(path, json.dumps({**times, "problem": problem, "plaintext": plaintext}).encode())
@@ -50,7 +50,10 @@ def problem(layout: Layout, clock: Clock) -> str | None:
 
 
 def _ask_for_metadata(layout: Layout, clock: Clock) -> str | None:
-    """For a broker that the service's own `command` started, and that writes no status."""
+    """Check the broker by a Metadata request, and return its problem or None.
+
+    This is for a broker that the service's own `command` started, and that writes no status.
+    """
     settings = parse_properties(read_text(layout.effective, PROPERTIES)) if layout.effective.exists() else {}
     port = settings.get("listeners", ":9092").partition(",")[0].rpartition(":")[2].strip()
     login = layout.path(_LOGIN)

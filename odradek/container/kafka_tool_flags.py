@@ -216,7 +216,7 @@ class Line:
         return next((f"'--{name}'" for name in found), None)
 
     def is_true(self, key: str, default: str = "false") -> bool:
-        """As in Kafka, any other value of the property than `true` is false."""
+        """Whether a property is `true`. As in Kafka, any other value is false."""
         return self.properties.get(key, default).strip().lower() == "true"
 
     def one_of(self, *names: str) -> str:
@@ -255,7 +255,7 @@ def usage(name: str, tool: Tool) -> str:
 
 
 def _parser(tool: Tool) -> _Parser:
-    """Like Kafka's, it also accepts names after a single dash."""
+    """Build the argument parser of a tool. Like Kafka's, it also accepts names after a single dash."""
     parser = _Parser(add_help=False, allow_abbrev=False)
 
     def add(name: str, **how: Any) -> None:

@@ -105,7 +105,10 @@ def _invoke(context: click.Context, **changed: object) -> None:
 
 
 def _pattern(text: str) -> re.Pattern[str]:
-    """Commas separate alternatives. Unlike in Kafka, a plain name is literal, so `a.b` does not delete `a-b`."""
+    """Compile a tool's pattern of topic names.
+
+    Commas separate alternatives. Unlike in Kafka, a plain name is literal, so `a.b` does not delete `a-b`.
+    """
     parts = text.replace(" ", "").strip("\"'").split(",")
     try:
         return re.compile("|".join(re.escape(each) if re.fullmatch(r"[\w.-]+", each) else each for each in parts))
@@ -132,7 +135,10 @@ def _topics(line: Line) -> None:
 
 
 def _matching(client: ClusterClient, line: Line, text: str) -> list[str]:
-    """Unlike in Kafka, only its own name alters or deletes an internal topic."""
+    """Return the topics that match a pattern.
+
+    Unlike in Kafka, only its own name alters or deletes an internal topic.
+    """
     pattern = _pattern(text)
 
     def is_spared(name: str) -> bool:
@@ -189,7 +195,10 @@ def _consume(line: Line) -> None:
 
 
 def _make_printer(line: Line, out: BinaryIO, maximum: int | None) -> Printer:
-    """Raises CommandError for a Java class that has no counterpart."""
+    """Create the printer for a console consumer's options.
+
+    Raises CommandError for a Java class that has no counterpart.
+    """
     if (formatter := line.value("formatter")) not in _FORMATTERS:
         raise CommandError(f"--formatter {formatter} is not supported in this image; use `odradek consume --format`")
     defaults = {"null.literal": "null", "key.separator": "\t", "line.separator": "\n", "headers.separator": ","}

@@ -148,8 +148,11 @@ class Service:
 
 
 def _prepare_zookeeper(plan: Plan, zk: ZkClient) -> None:
-    """Users are written at every start, as Bitnami's image does in ZooKeeper mode. In KRaft mode it writes them only
-    once, so on the embedded ZooKeeper a changed password or a deleted user stays that way."""
+    """Write what a broker needs in ZooKeeper before it starts, such as the SCRAM users.
+
+    Users are written at every start, as Bitnami's image does in ZooKeeper mode. In KRaft mode it writes them only once,
+    so on the embedded ZooKeeper a changed password or a deleted user stays that way.
+    """
     stored_id = zk.cluster_id()
     if stored_id is None or not plan.embedded:
         credentials = [
@@ -255,7 +258,10 @@ def _say(line: str) -> None:
 
 
 def _print_kafkas_lines(config: KafkaConfig, *, is_kraft: bool) -> None:
-    """Scripts wait for these on standard output, whatever the broker's own log is set to."""
+    """Print Kafka's lines that say that the server has started.
+
+    Scripts wait for these on standard output, whatever the broker's own log is set to.
+    """
     lines = {"KafkaServer": f"[KafkaServer id={config.broker_id}] started"}
     if is_kraft:
         lines["KafkaRaftServer"] = f"[KafkaRaftServer nodeId={config.broker_id}] Kafka Server started"

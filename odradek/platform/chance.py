@@ -23,7 +23,7 @@ class Chance(Protocol):
         ...
 
     def randbytes(self, n: int, /) -> bytes:
-        """`n` random bytes."""
+        """Return `n` random bytes."""
         ...
 
 

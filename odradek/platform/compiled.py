@@ -60,12 +60,12 @@ def installed_sources() -> dict[str, bytes]:
 
 
 def _links() -> dict[str, str]:
-    """Only in a checkout are the package's folders links."""
+    """Return the package's folders that are links, by their relative paths. Only a checkout has any."""
     return {f"odradek/{each.name}": each.path for each in os.scandir(_PACKAGE) if each.is_symlink() and each.is_dir()}
 
 
 def manifest_of(files: dict[str, bytes]) -> str:
-    """Its lines are the digest of the sources, and the library's modules."""
+    """Return the manifest of a library built from these files: a line with their digest, and one for each module."""
     import hashlib  # an installed broker does not pay for it
 
     digest = hashlib.sha256(repr(sorted(files.items())).encode()).hexdigest()[:16]

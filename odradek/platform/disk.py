@@ -38,7 +38,10 @@ log directory that they wait for. That lasts until the next check."""
 
 @contextmanager
 def awaited() -> Iterator[None]:
-    """The calling thread works for a client or a follower, so a call that it waits for can stall a log directory."""
+    """Mark the calling thread as working for a client or a follower within the block.
+
+    A call that such a thread waits for can stall a log directory.
+    """
     if (me := threading.get_ident()) in AWAITED:
         yield
         return
@@ -100,7 +103,10 @@ def path_of(file: Any) -> str:
 
 
 def full_sync(fd: int) -> None:
-    """`fsync`. On macOS that leaves the data in the drive's cache, so `F_FULLFSYNC` follows. Raises OSError."""
+    """Force a file to the disk. Raises OSError.
+
+    On macOS, `fsync` leaves the data in the drive's cache, so `F_FULLFSYNC` follows it.
+    """
     watched(fs.fsync, fd)
     if sys.platform != "win32" and (full := getattr(fcntl, "F_FULLFSYNC", None)) is not None:
         try:
@@ -111,7 +117,10 @@ def full_sync(fd: int) -> None:
 
 
 def sync_content(fd: int) -> None:
-    """`full_sync` without the file's times, for which ext4 and XFS would flush the drive again. Raises OSError."""
+    """Force a file's content to the disk. Raises OSError.
+
+    Unlike `full_sync`, it leaves out the file's times, for which ext4 and XFS would flush the drive again.
+    """
     if sys.platform == "linux":
         watched(os.fdatasync, fd)
     else:

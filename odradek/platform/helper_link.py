@@ -26,9 +26,10 @@ _CLOCK = SystemClock()
 
 
 class Message(NamedTuple):
-    """In `value`, a dataclass travels as an object of its public arguments, and a tuple or frozenset as a list.
+    """Carries a value, bytes and a descriptor between a helper and its parent.
 
-    The receiver of a descriptor `fd` gets a copy, which it must close. Descriptors do not travel on Windows.
+    In `value`, a dataclass travels as an object of its public arguments, and a tuple or frozenset as a list. The
+    receiver of a descriptor `fd` gets a copy, which it must close. Descriptors do not travel on Windows.
     """
 
     value: Any = None

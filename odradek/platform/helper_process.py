@@ -60,13 +60,13 @@ class Helper:
 
     @property
     def pid(self) -> int | None:
-        """None before a start, after a failure and after `close`."""
+        """The child's process id. It is None before a start, after a failure and after `close`."""
         child = self._child
         return None if child is None else child[0].pid
 
     @property
     def is_running(self) -> bool:
-        """Unlike `pid`, this notices a process that has ended since its last response."""
+        """Whether the child runs. Unlike `pid`, this notices a process that has ended since its last response."""
         child = self._child
         return child is not None and child[0].poll() is None
 

@@ -51,7 +51,10 @@ def is_cached(fd: int, position: int, size: int) -> bool:
 
 
 def reports_evictions() -> bool:
-    """The first call in a process may wait for child processes, so a broker makes it at its start."""
+    """Whether this system can tell that pages have left the cache.
+
+    The first call in a process may wait for child processes, so a broker makes it at its start.
+    """
     return any(_usable_calls())
 
 
@@ -76,7 +79,10 @@ def _has_mincore() -> bool:
 
 
 def _are_resident(fd: int, start: int, size: int) -> bool:
-    """`cachestat` (Linux 6.5) is cheaper than `mincore`, but may fail, and finds no pages of an overlay's files."""
+    """Whether all pages of a range of a file are in the page cache.
+
+    `cachestat` (Linux 6.5) is cheaper than `mincore`, but may fail, and finds no pages of an overlay's files.
+    """
     has_cachestat, has_mincore = _usable_calls()
     pages, counts = -(-size // mmap.PAGESIZE), _Counts()
     if has_cachestat:

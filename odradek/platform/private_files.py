@@ -11,7 +11,7 @@ _MODE = 0o600
 
 
 def write_private(path: Path, data: bytes) -> None:
-    """All of it or nothing, in the place of what was there. Never readable for others, not for a moment."""
+    """Replace a file atomically with one that others cannot read, not even for a moment."""
     fresh = path.with_name(f".{path.name}.new")
     fresh.unlink(missing_ok=True)
     with open(fs.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL, _MODE), "wb") as file:

@@ -34,10 +34,10 @@ else:
     """For any number of sockets."""
 
     def refuse_quickly(sock: socket.socket, address: Any) -> None:
-        """Before `sock` connects to `address`: if nobody listens there on this machine, let it fail at once."""
+        """Make a connection to this machine fail at once if nobody listens. Call it before `sock` connects."""
 
     def connect(address: tuple[str, int], timeout_s: float) -> socket.socket:
-        """`socket.create_connection` with `refuse_quickly`."""
+        """Connect like `socket.create_connection`, with `refuse_quickly` applied."""
         return socket.create_connection(address, timeout_s)
 
 
@@ -58,9 +58,10 @@ def limit_silence(sock: socket.socket, seconds: int) -> None:
 
 
 def limit_calls(sock: socket.socket, seconds: float) -> None:
-    """Like `settimeout`, with which Python polls before each call. Here the kernel keeps the time where it can.
+    """Limit the time of each call on a socket, and let the kernel keep that time where it can.
 
-    A call that is late then raises `BlockingIOError`. TLS would repeat such a call for ever.
+    With `settimeout`, Python polls before each call. Under the kernel's limit, a call that is late raises
+    `BlockingIOError`. TLS would repeat such a call for ever.
     """
     if type(sock) is not socket.socket or sys.platform != "linux" or sys.maxsize < 2**32:
         sock.settimeout(seconds)
@@ -71,7 +72,10 @@ def limit_calls(sock: socket.socket, seconds: float) -> None:
 
 
 def send_joined(sock: socket.socket, parts: Sequence[bytes | bytearray | memoryview]) -> int:
-    """In place of `sendmsg`, which Windows lacks. It copies little, since a full socket may take nothing."""
+    """Send the first bytes of several buffers in one call, in place of `sendmsg`, which Windows lacks.
+
+    It copies little, since a full socket may take nothing.
+    """
     joined = bytearray()
     for part in parts:
         joined += memoryview(part)[: _JOINED_BYTES - len(joined)]
@@ -79,7 +83,10 @@ def send_joined(sock: socket.socket, parts: Sequence[bytes | bytearray | memoryv
 
 
 def run_loop(main: Coroutine[Any, Any, None]) -> None:
-    """`asyncio.run` for a server. Windows' default loop closes a listener when a client resets before the accept."""
+    """Run a server's coroutine, as `asyncio.run` does.
+
+    Windows gets a selector loop, because its default one closes a listener when a client resets before the accept.
+    """
     import asyncio
 
     if sys.platform == "win32":

@@ -15,7 +15,7 @@ if sys.platform == "win32":
     from odradek.platform.windows.console import is_broken_pipe, prepare_streams, wait_for_input
 
     def unread_bytes(pipe: BinaryIO) -> int:
-        """Windows tells that only to the reader."""
+        """Return 0, because Windows tells only the reader how many bytes a pipe holds."""
         return 0
 
 else:

@@ -26,7 +26,7 @@ class Probes:
         self.stand_in()
 
     def stand_in(self) -> None:
-        """From now on the supervisor answers the probes, and the machine is not ready."""
+        """Have the supervisor answer the probes from now on, and report the machine as not ready."""
         # Only a machine that serves HTTP loads its parser.
         from odradek.broker.monitoring.http.server import HttpServer
 

@@ -167,9 +167,10 @@ def _was_left_out(config: KafkaConfig, number: int) -> bool:
 
 
 def _inherit(config: KafkaConfig, zk: ZkClient, running: Mapping[int, int], joining: Collection[int]) -> None:
-    """`running` has the broker id by process number. Raises `ConfigError`, `OSError`, `ZkError` and `PayloadError`.
+    """Copy the first process's dynamic configs to the joining processes, with the ports shifted.
 
-    Passwords are copied as they are stored, since all processes have the same `password.encoder.secret`.
+    `running` has the broker id by process number. Passwords are copied as they are stored, since all processes have the
+    same `password.encoder.secret`. Raises `ConfigError`, `OSError`, `ZkError` and `PayloadError`.
     """
     first = zk.config(f"brokers/{running[0]}")
     in_force = config.with_listeners({key: first[key] for key in LISTENER_KEYS if key in first})

@@ -55,7 +55,7 @@ def endpoints_of(config: KafkaConfig, number: int) -> list[Endpoint]:
 
 
 def check(config: KafkaConfig, numbers: Iterable[int]) -> None:
-    """Raises `ConfigError` if these processes cannot run side by side."""
+    """Check that these processes can run side by side. Raises `ConfigError` otherwise."""
     offsets = [port_offset(config, number) for number in numbers]
     if any(offsets) and not config.get_bool("broker.id.generation.enable"):
         raise ConfigError("further processes have generated ids, so broker.id.generation.enable must be true")
@@ -64,7 +64,7 @@ def check(config: KafkaConfig, numbers: Iterable[int]) -> None:
 
 
 def try_ports(config: KafkaConfig, numbers: Iterable[int]) -> None:
-    """Raises `OSError` if a port of these processes cannot be bound."""
+    """Bind and release each port of these processes. Raises `OSError` if one cannot be bound."""
     for number in numbers:
         for each in endpoints_of(config, number):
             name = f"{each.listener_name} of process {number}"

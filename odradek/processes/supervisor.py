@@ -80,9 +80,10 @@ class _Slot:
 
 @contextmanager
 def _reaping_an_orphan() -> Iterator[None]:
-    """As process 1 of a container, the supervisor inherits the helper processes of a killed broker.
+    """Reap one orphaned process after the block.
 
-    The block collects the supervisor's own children, so a child that had ended before and is still there is an orphan.
+    As process 1 of a container, the supervisor inherits the helper processes of a killed broker. The block collects the
+    supervisor's own children, so a child that had ended before and is still there is an orphan.
     """
     ended = None
     if sys.platform == "linux" and os.getpid() == 1:

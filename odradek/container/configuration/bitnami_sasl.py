@@ -120,8 +120,11 @@ def _add_jaas(plan: Plan, listener: str, clients: dict[str, str]) -> None:
 
 
 def _check_same_users(plan: Plan, where: str, modules: list[Mapping[str, str]], clients: dict[str, str]) -> None:
-    """Older releases of the image use the JAAS file and newer ones the variables. The file is used if that admits
-    nobody whom the variables would refuse."""
+    """Refuse a JAAS file whose users differ from those of the variables.
+
+    Older releases of the image use the JAAS file and newer ones the variables. The file is used if that admits nobody
+    whom the variables would refuse.
+    """
     known = {*clients.items(), (plan.variable("KAFKA_INTER_BROKER_USER"), plan.variable("KAFKA_INTER_BROKER_PASSWORD"))}
     for name, password in (option for options in modules for option in options.items()):
         if name.startswith("user_") and (name.removeprefix("user_"), password) not in known:

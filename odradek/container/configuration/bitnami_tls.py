@@ -42,7 +42,10 @@ def secure_listeners(plan: Plan) -> None:
 
 
 def _set_client_auth(plan: Plan, key: str, variable: str) -> None:
-    """Releases of the image disagree on whether the variable or the key wins, so the stricter one does."""
+    """Set whether TLS clients need a certificate.
+
+    Releases of the image disagree on whether the variable or the key wins, so the stricter one does.
+    """
     wanted = plan.choice(variable, "required", _CLIENT_AUTH)
     given = plan.settings.get(key, wanted).strip().lower()
     if has_placeholder(given) or given not in _CLIENT_AUTH:

@@ -47,7 +47,7 @@ def apply_settings(plan: Plan) -> None:
 
 
 def refuse_to_open(plan: Plan) -> None:
-    """Raises `RefusedError` if the cluster has been secured, and this broker is started without the secure overlay."""
+    """Raise `RefusedError` if the cluster has been secured, and this broker is started without the secure overlay."""
     is_secured = os.path.isdir(plan.layout.path(FOLDER)) and os.path.exists(plan.layout.path(_PASSWORDS))
     has_logins = "SASL_" in plan.settings.get("listener.security.protocol.map", "").upper()
     if is_secured and not has_logins and plan.environment.get("OPEN_SECURED_DATA") != "true":
@@ -94,7 +94,10 @@ def _real(path: str | Path) -> Path:
 
 
 def _note_lost_variables(plan: Plan, folder: Path, lines: dict[str, str]) -> None:
-    """Compose passes the variables of docker/.env to a new container, except those that its files set themselves."""
+    """Warn of the variables in docker/.env that have not reached this container.
+
+    Compose passes the variables of docker/.env to a new container, except those that its files set themselves.
+    """
     services = "\n".join(map(_text, folder.glob("docker-compose*.yml")))
     preset = set(re.findall(rf"^ +({names.PREFIX}\w+):", services, re.MULTILINE))
     for name, written in lines.items():
@@ -112,7 +115,10 @@ def _note_lost_variables(plan: Plan, folder: Path, lines: dict[str, str]) -> Non
 
 
 def _note_lost_hosts(plan: Plan, lines: dict[str, str]) -> None:
-    """Compose adds the user's hosts to the cluster's by substitution, in which the shell overrides docker/.env."""
+    """Warn if the `no_proxy` hosts in docker/.env have not reached this container.
+
+    Compose adds the user's hosts to the cluster's by substitution, in which the shell overrides docker/.env.
+    """
     for name in ("no_proxy", "NO_PROXY"):
         literal = _LITERAL.fullmatch(lines.get(name, "").strip())
         if literal and not set(items(literal[2])) <= set(items(plan.environment.get(name, ""))):

@@ -22,7 +22,10 @@ _WURSTMEISTER = (
 
 
 def detect(plan: Plan) -> None:
-    """Variables are often copied between images, so one that another image would ignore is only weak evidence."""
+    """Decide from the variables and mounts which Kafka image's conventions apply.
+
+    Variables are often copied between images, so one that another image would ignore is only weak evidence.
+    """
     mounts = plan.layout.mounts()
     if any(map(_is_bitnami_variable, plan.variables)) or any(f"{each}/".startswith(_BITNAMI_MOUNTS) for each in mounts):
         plan.image = Image.BITNAMI

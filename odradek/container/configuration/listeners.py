@@ -34,7 +34,7 @@ def inter_broker(plan: Plan) -> str:
 
 
 def complete(plan: Plan) -> None:
-    """Afterwards `listeners` is set."""
+    """Set `listeners` if it is missing, and translate the host and port keys of Kafka 2."""
     settings = plan.settings
     host, port, advertised_host, advertised_port = (settings.pop(key, "").strip() for key in _LEGACY)
     for key in ("listeners", "advertised.listeners"):
@@ -61,7 +61,10 @@ def complete(plan: Plan) -> None:
 
 
 def _binds_fixed_port(plan: Plan, advertised: str) -> bool:
-    """Bitnami's image does not derive its listener: it binds 9092, whatever port is advertised."""
+    """Whether the listener's port is fixed instead of following the advertised one.
+
+    Bitnami's image does not derive its listener: it binds 9092, whatever port is advertised.
+    """
     return images.is_only_bitnami(plan) and [name_of(item) for item in items(advertised)] == ["PLAINTEXT"]
 
 
@@ -81,7 +84,7 @@ def _bound(advertised: str, host: str) -> str:
 
 
 def apply_bitnami_rules(plan: Plan) -> None:
-    """Its inter-broker listener when none is named, and `ALLOW_PLAINTEXT_LISTENER=no`."""
+    """Apply two rules of Bitnami's image: its default inter-broker listener, and `ALLOW_PLAINTEXT_LISTENER=no`."""
     if plan.image is not Image.BITNAMI:
         return
     found = protocols(plan)

@@ -58,7 +58,10 @@ def choose(plan: Plan) -> None:
 
 
 def _suggests_zookeeper(name: str) -> bool:
-    """A misspelt or empty address must not turn the brokers of one cluster into separate clusters."""
+    """Whether a variable's name looks like an attempt to configure ZooKeeper.
+
+    A misspelt or empty address must not turn the brokers of one cluster into separate clusters.
+    """
     return name.lower().removeprefix("kafka_").startswith(("zoo", "zk_", "zk.")) and not name.startswith(
         ("ZOOKEEPER_SERVICE_", "ZOOKEEPER_PORT", "ZK_SERVICE_", "ZK_PORT")
     )

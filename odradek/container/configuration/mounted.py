@@ -65,7 +65,7 @@ def read_server_properties(plan: Plan) -> None:
 
 
 def read_secrets_directory(plan: Plan) -> None:
-    """Apache's and Confluent's `*_FILENAME` and `*_CREDENTIALS`.
+    """Turn Apache's and Confluent's `*_FILENAME` and `*_CREDENTIALS` variables into settings.
 
     Those images read them only for a listener whose name ends in SSL, and the trust store only with client
     authentication. In other cases they are used here too, but yield to an explicit key and may be missing.
@@ -88,7 +88,7 @@ def read_secrets_directory(plan: Plan) -> None:
 
 
 def original_of(plan: Plan, location: str) -> str:
-    """Apache's and Bitnami's images copy mounted files into their installation; this maps such a path back."""
+    """Map a path back to the mounted file that Apache's or Bitnami's image would have copied to it."""
     copies = {_APACHE_INSTALLED: _APACHE, **dict.fromkeys(_BITNAMI_INSTALLED, bitnami_directory(plan))}
     for installed, mounted in copies.items():
         if location.startswith(f"{installed}/"):

@@ -65,7 +65,7 @@ def make_plan(environment: Mapping[str, str]) -> Plan:
 
 
 def write_files(plan: Plan) -> None:
-    """Only the broker's user can read them. Raises `RefusedError`."""
+    """Write the plan's files and effective settings, which only the broker's user can read. Raises `RefusedError`."""
     layout = plan.layout
     try:
         layout.runtime.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -64,7 +64,10 @@ def _bitnami_key(name: str) -> str:
 
 
 def _ignore(plan: Plan, name: str, why: str, remedy: str) -> None:
-    """Applying and ignoring a security setting can each open the broker, so neither is done silently."""
+    """Note that a variable has no effect, or refuse it if it concerns security.
+
+    Applying and ignoring a security setting can each open the broker, so neither is done silently.
+    """
     key = _bitnami_key(name)
     if plan.settings.get(key) == plan.variables[name]:
         return
@@ -74,7 +77,10 @@ def _ignore(plan: Plan, name: str, why: str, remedy: str) -> None:
 
 
 def _is_alone(plan: Plan) -> bool:
-    """Brokers that share the host's network can form a cluster on loopback addresses, but those are given ids."""
+    """Whether the broker is the only one, as it has no id and advertises a loopback address to other brokers.
+
+    Brokers that share the host's network can form a cluster on loopback addresses, but those are given ids.
+    """
     has_id = any(plan.settings.get(key, "-1").strip() != "-1" for key in ("broker.id", "node.id"))
     loopback = rf"(^|,)\s*{re.escape(listeners.inter_broker(plan))}://(localhost|127\.0\.0\.1):"
     return not has_id and re.search(loopback, plan.settings.get("advertised.listeners", ""), re.IGNORECASE) is not None

@@ -32,7 +32,10 @@ def drop_service_links(plan: Plan) -> None:
 
 
 def refuse_scripts(plan: Plan) -> None:
-    """Start-up scripts edit files of the other images, and may be what secures the broker."""
+    """Raise `RefusedError` if the container has start-up scripts, which this image does not run.
+
+    Start-up scripts edit files of the other images, and may be what secures the broker.
+    """
     remedy = "move what it configures into variables or a mounted server.properties"
     if plan.variable("CUSTOM_INIT_SCRIPT"):
         raise RefusedError(f"CUSTOM_INIT_SCRIPT is not run by this image; {remedy}")
@@ -47,7 +50,10 @@ def note_unused(plan: Plan) -> None:
 
 
 def read_files(plan: Plan) -> None:
-    """`X_FILE` sets `X`. An unreadable or empty file is refused: the alternative would be a default password."""
+    """Set each variable `X` from the file that `X_FILE` names.
+
+    An unreadable or empty file is refused, since the alternative would be a default password.
+    """
     for name in [name for name in plan.variables if _names_a_file(name)]:
         if path := plan.variables.pop(name):
             value = read_secret(name, path)
@@ -85,7 +91,10 @@ def run_commands(plan: Plan) -> None:
 
 
 def _output(plan: Plan, name: str) -> str:
-    """Errors show neither the command nor its output, which may hold credentials."""
+    """Run the command in a variable, and return its output.
+
+    Errors show neither the command nor its output, which may hold credentials.
+    """
     try:
         done = subprocess.run(
             [shutil.which("bash") or "/bin/sh", "-c", plan.variables[name]],
@@ -107,12 +116,18 @@ def _output(plan: Plan, name: str) -> str:
 
 
 def joined_lines(name: str, value: str) -> str:
-    """YAML folds the line break after a backslash into a space. Such a backslash is removed only from a login module,
-    outside its quotes, and from PEM text: in other values it may be part of a password."""
+    """Remove the backslashes that continue a value over several lines.
+
+    YAML folds the line break after a backslash into a space. Such a backslash is removed only from a login module,
+    outside its quotes, and from PEM text: in other values it may be part of a password.
+    """
     value = _CONTINUATION.sub(r"\1", value)
     return _FOLDED.sub(r"\1", value) if names.key_of(name).endswith(_MULTI_LINE_KEYS) else value
 
 
 def join_lines(plan: Plan) -> None:
-    """The other images write a variable into server.properties unescaped, so a final backslash continues a line."""
+    """Join the continued lines of every variable that is a setting.
+
+    The other images write a variable into server.properties unescaped, so a final backslash continues a line.
+    """
     plan.variables |= {name: joined_lines(name, value) for name, value in plan.variables.items() if names.is_key(name)}

@@ -84,7 +84,10 @@ def _is_per_host(directory: Path) -> bool:
 
 
 def _of_earlier_container(plan: Plan, volume: Path) -> Path | None:
-    """wurstmeister's directory is named after the host name, which changes when a container is recreated."""
+    """Find the log directory that an earlier container has left in the volume.
+
+    wurstmeister's directory is named after the host name, which changes when a container is recreated.
+    """
     broker_id = plan.settings.get("broker.id", plan.settings.get("node.id", "-1")).strip()
     found = [
         path.parent

@@ -97,7 +97,7 @@ class ManagedProcess:
         self.signal(signal.SIGTERM)
 
     def kill(self) -> None:
-        """SIGKILL to it and to what it has started in its session, and reap it."""
+        """Kill the process and what it has started in its session with SIGKILL, and reap it."""
         self.send_kill()
         self._process.wait()
 
@@ -107,7 +107,7 @@ class ManagedProcess:
                 kill_session(self._process)
 
     def stop(self, timeout_s: float = STOP_TIMEOUT_S) -> int:
-        """SIGTERM, wait, and kill it when the time is over. Returns the exit code."""
+        """Stop the process with SIGTERM, and kill it when the time is over. Returns the exit code."""
         self.signal(SIGCONT)
         self.terminate()
         try:

@@ -35,7 +35,7 @@ def uses_pipe() -> bool:
 
 
 def tie() -> tuple[dict[str, str], tuple[int, ...]]:
-    """For the parent: the environment and the inherited descriptors of a child that shall end with this process."""
+    """Return the environment and the inherited descriptors for a child that shall end with this process."""
     global _pipe
     if sys.platform == "win32":
         return {}, ()
@@ -48,7 +48,7 @@ def tie() -> tuple[dict[str, str], tuple[int, ...]]:
 
 
 def end_with_parent() -> bool:
-    """For the child, at its very start: from here on it ends with its parent. False when no parent has asked for it."""
+    """Make this process end with its parent. Call it at the very start. Returns False if no parent has asked for it."""
     if sys.platform == "win32":
         from odradek.platform.windows.children import obey_parent
 
@@ -73,13 +73,18 @@ def end_with_parent() -> bool:
 
 
 def at_end(act: Callable[[], object]) -> None:
-    """For the child: what to do before it ends with its parent. Only where it watches a pipe: the kernel's signal
-    leaves no time for it."""
+    """Register an action that this child runs before it ends with its parent.
+
+    That works only where it watches a pipe, since the kernel's signal leaves no time for it.
+    """
     _last_acts.append(act)
 
 
 def _watch(pipe: int) -> None:
-    """Nobody writes to the pipe: a read returns when the last process that holds the other end has gone."""
+    """Wait for the parent's end, run the last actions, and exit.
+
+    Nobody writes to the pipe: a read returns when the last process that holds the other end has gone.
+    """
     os.read(pipe, 1)
     try:
         for act in _last_acts:

@@ -18,12 +18,12 @@ class Restarts:
         self._due_ms: int | None = None
 
     def on_start(self, now_ms: int) -> None:
-        """It has been started."""
+        """Note that the process has been started."""
         self._started_ms = now_ms
         self._due_ms = None
 
     def on_end(self, now_ms: int) -> int:
-        """It has ended by itself. Returns the milliseconds until it is due again."""
+        """Note that the process has ended by itself, and return the milliseconds until it is due again."""
         if now_ms - self._started_ms >= SETTLED_MS:
             self._failures = 0
         delay = DELAY_MS.after(self._failures) if self._failures else 0

@@ -37,7 +37,10 @@ class Channel:
         self.inherited: list[socket.socket] = []
 
     def connection(self, wait_s: float) -> socket.socket | None:
-        """Until this call, the child's connection waits in the listener's backlog."""
+        """Accept and return the child's connection, or None if it does not come in time.
+
+        Until this call, the child's connection waits in the listener's backlog.
+        """
         clock = UnfrozenClock()
         deadline_ms = clock.monotonic_ms() + wait_s * 1000
         while self._ours is None:

@@ -37,7 +37,7 @@ _STOP_CHANNEL = "ODRADEK_PARENT_CHANNEL"
 
 
 class Child(subprocess.Popen[bytes]):
-    """It writes its text as UTF-8."""
+    """Runs a child process that can be stopped, paused and killed as if by signals. It writes its text as UTF-8."""
 
     def __init__(self, command: Sequence[str], environment: Mapping[str, str], **options: Any) -> None:
         self.job: Any = None
@@ -119,7 +119,10 @@ def die() -> NoReturn:
 
 
 def obey_parent() -> bool:
-    """For a child, at its very start. False if this process is no `Child`."""
+    """Make this process obey its parent's requests to stop.
+
+    Call it at the very start. Returns False if this process is no `Child`.
+    """
     if (name := os.environ.pop(_STOP_CHANNEL, None)) is None:
         return False
     try:

@@ -25,7 +25,7 @@ def prepare_streams() -> None:
 
 
 def _is_console(stream: object) -> bool:
-    """`isatty` holds for NUL too."""
+    """Whether a stream is the console. `isatty` cannot tell, since it holds for NUL too."""
     return type(getattr(stream, "raw", stream)).__name__ == "_WindowsConsoleIO"
 
 
@@ -40,7 +40,10 @@ def wait_for_input(source: BinaryIO, wait_s: float | None) -> bool:
 
 
 def _has_input(source: BinaryIO) -> bool:
-    """A console has input from the first key of a line on; the read then waits for the rest."""
+    """Whether there is input to read.
+
+    A console has input from the first key of a line on; the read then waits for the rest.
+    """
     if _is_console(source):
         return bool(msvcrt.kbhit())
     try:

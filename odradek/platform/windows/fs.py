@@ -54,7 +54,10 @@ _REMOVAL_MS = 500
 
 
 def open(path: Path, flags: int, mode: int = 0o777) -> int:
-    """`mode` has no effect: the file inherits the permissions of its folder."""
+    """Open a file so that others can still use, rename and delete it.
+
+    `mode` has no effect: the file inherits the permissions of its folder.
+    """
     name = os.fspath(path)
     access = _ACCESS[flags & (os.O_WRONLY | os.O_RDWR)]
     disposition = _DISPOSITIONS[flags & (os.O_CREAT | os.O_TRUNC | os.O_EXCL)]
@@ -96,7 +99,10 @@ def pwrite(fd: int, data: Buffer, position: int) -> int:
 
 
 def ftruncate(fd: int, size: int) -> None:
-    """The C runtime would cut the file at the descriptor's position, which a `pread` of another thread moves."""
+    """Set a file's size without using the descriptor's position.
+
+    The C runtime would cut the file at that position, which a `pread` of another thread moves.
+    """
     cut = win32file.SetFileInformationByHandle, msvcrt.get_osfhandle(fd), win32file.FileEndOfFileInfo, size
     patiently(partial(checked, *cut), PATHS.get(fd, ""))
 
@@ -110,7 +116,7 @@ def truncate(path: Path, size: int) -> None:
 
 
 def fsync(fd: int) -> None:
-    """Windows syncs only through a handle that may write."""
+    """Sync a file, and reopen it if necessary, since Windows syncs only through a handle that may write."""
     try:
         checked(win32file.FlushFileBuffers, msvcrt.get_osfhandle(fd))
     except PermissionError:
@@ -122,13 +128,16 @@ def fsync(fd: int) -> None:
 
 
 def replace(source: Path, target: Path) -> None:
-    """It waits until nobody has the target open, not even this process."""
+    """Rename a file over the target. It waits until nobody has the target open, not even this process."""
     names = os.fspath(source), os.fspath(target)
     patiently(partial(os.replace, *names), names[0], names)
 
 
 def rename(source: Path, target: Path) -> None:
-    """Unlike `replace`, it is not atomic: a target that is an open file is deleted first."""
+    """Rename a file or folder.
+
+    Unlike `replace`, it is not atomic: a target that is an open file is deleted first.
+    """
     old, new = os.fspath(source), os.fspath(target)
 
     def attempt() -> None:
@@ -145,9 +154,10 @@ def rename(source: Path, target: Path) -> None:
 
 
 def unlink(path: Path) -> None:
-    """A deleted file may keep its name until its last handle is closed, so it gets another one first.
+    """Delete a file, and free its name at once.
 
-    A mapped file can be renamed but not deleted. A broker removes what is left at its start, and with its folder.
+    A deleted file may keep its name until its last handle is closed, so it gets another one first. A mapped file can be
+    renamed but not deleted. A broker removes what is left at its start, and with its folder.
     """
     if os.path.isdir(path):
         raise IsADirectoryError(0, "Is a directory", os.fspath(path))

@@ -24,7 +24,7 @@ _POSITION = 1 << 62
 
 
 def flock(file: int | IO[Any], operation: int) -> None:
-    """Raises `BlockingIOError` with `LOCK_NB`."""
+    """Lock a file, as `fcntl.flock` does. With `LOCK_NB`, it raises `BlockingIOError` if the file is locked."""
     handle = msvcrt.get_osfhandle(file if isinstance(file, int) else file.fileno())
     try:
         checked(win32file.LockFileEx, handle, operation, 1, 0, at(_POSITION))

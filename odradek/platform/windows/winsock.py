@@ -30,7 +30,10 @@ _winsock.WSAPoll.argtypes = c_void_p, c_ulong, c_int
 
 
 def refuse_quickly(sock: socket.socket, address: Any) -> None:
-    """Windows repeats a refused SYN for 2 s. Before its version 1709 this call fails, which only costs that time."""
+    """Turn off the repetition of SYN for a connection to this machine.
+
+    Windows repeats a refused SYN for 2 s. Before its version 1709 this call fails, which only costs that time.
+    """
     if ipaddress.ip_address(address[0]).is_loopback:
         setting = _SIO_TCP_INITIAL_RTO, _NO_RETRANSMISSIONS, len(_NO_RETRANSMISSIONS)
         _winsock.WSAIoctl(sock.fileno(), *setting, None, 0, byref(c_ulong()), None, None)
@@ -57,7 +60,10 @@ class _Polled(ctypes.Structure):
 
 
 class Selector(selectors.SelectSelector):
-    """`select` takes only 512 sockets. `WSAPoll` may miss a failed `connect`, so this is for servers."""
+    """Waits for sockets with `WSAPoll`, because `select` takes only 512.
+
+    `WSAPoll` may miss a failed `connect`, so this is for servers.
+    """
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
         keys = list(self.get_map().values())
