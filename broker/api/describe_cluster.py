@@ -1,5 +1,7 @@
 """DescribeCluster (key 60, versions 0-2): the brokers of the cluster and its controller.
 
+Odradek's tagged fields also describe a broker's machine, and list its clients.
+
 Versions: 1 whether brokers or controllers are asked for, of which a broker knows brokers only (KIP-919); 2 fenced
 brokers on request (KIP-1073): there are none, as a broker's registration ends with its ZooKeeper session.
 """
@@ -10,8 +12,10 @@ from odradek.broker.requests.checks.access import operations_on_cluster
 from odradek.broker.requests.checks.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, NOT_ASKED, Operation, ResourceType
+from odradek.broker.security.broker_clients import is_broker
 from odradek.controller.zk.znodes.machines import processes_beside
 from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.client_tags import CLIENTS_TAG, ClientList, ClientsWanted, ListedClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.machine_tags import Machine, WhichMachine
 from odradek.network.protocol.messages.describe_cluster import (
@@ -19,7 +23,9 @@ from odradek.network.protocol.messages.describe_cluster import (
     DescribeClusterRequest,
     DescribeClusterResponse,
 )
-from odradek.network.protocol.replica_tags import TAG, is_tagged, tags_of
+from odradek.network.protocol.replica_tags import TAG, carried, is_tagged, tags_of
+from odradek.network.server.connections.connection_info import ConnectionInfo
+from odradek.network.server.connections.traffic import Client
 
 _BROKERS, _CONTROLLERS = 1, 2
 
@@ -35,6 +41,8 @@ def handle(call: Call[DescribeClusterRequest]) -> DescribeClusterResponse:
     if request.endpoint_type != _BROKERS:
         code = ErrorCode.INVALID_REQUEST if call.version == 0 else ErrorCode.UNSUPPORTED_ENDPOINT_TYPE
         return _refused(code, f"Unsupported endpoint type {request.endpoint_type}")
+    if (wanted := carried(request, ClientsWanted, CLIENTS_TAG)) is not None:
+        return DescribeClusterResponse(unknown_tags=tags_of(_clients(call, wanted), CLIENTS_TAG))
     operations = operations_on_cluster(call) if request.include_cluster_authorized_operations else NOT_ASKED
     nodes = broker.metadata_cache.snapshot.nodes(call.connection.listener_name)
     controller = broker.metadata_cache.controller_id
@@ -46,6 +54,30 @@ def handle(call: Call[DescribeClusterRequest]) -> DescribeClusterResponse:
         ],
         cluster_authorized_operations=operations,
         unknown_tags=tags_of(machine) if is_tagged(request) and (machine := _machine(call)) else None,
+    )
+
+
+def _clients(call: Call[DescribeClusterRequest], wanted: ClientsWanted) -> ClientList:
+    require_cluster(call, Operation.DESCRIBE)
+    broker, ids = call.broker, call.broker.metadata_cache.snapshot.brokers
+
+    def is_of_client(client: Client) -> bool:
+        connection = ConnectionInfo("", client.listener, principal=client.principal, client_host=client.address)
+        return not is_broker(broker.config, broker.authorizer, connection, client.client_id, ids)
+
+    return ClientList(
+        clients=[
+            ListedClient(
+                principal=client.principal,
+                address=client.address,
+                client_id=client.client_id,
+                software=client.software,
+                version=client.version,
+                **usage._asdict(),
+            )
+            for client, usage in broker.traffic.usages().items()
+            if wanted.with_brokers or is_of_client(client)
+        ]
     )
 
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.console.access import Doorkeeper
-from odradek.broker.console.api import acls, brokers, consumers, groups, quotas, topics, transactions
+from odradek.broker.console.api import acls, brokers, clients, consumers, groups, quotas, topics, transactions
 from odradek.broker.console.api.changes import CHANGES
 from odradek.broker.console.api.once import Once
 from odradek.broker.console.api.originals import Originals
@@ -47,6 +47,7 @@ READERS: dict[str, Reader] = {
     "lags": groups.lags,
     "transactions": transactions.transactions,
     "transaction": transactions.transaction,
+    "clients": clients.clients,
     "acls": acls.acls,
     "quotas": quotas.quotas,
 }

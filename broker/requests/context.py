@@ -57,6 +57,7 @@ if TYPE_CHECKING:
     from odradek.controller.zk.client import ZkClient
     from odradek.log.topic_partition import TopicPartition
     from odradek.network.protocol.machine_tags import Machine
+    from odradek.network.server.connections.traffic import Traffic
     from odradek.platform.chance import Chance
     from odradek.reporting.audit import AuditLog
     from odradek.timer.clock import Clock
@@ -86,6 +87,7 @@ class BrokerContext:
     client_faults: News
     """What is wrong with clients, which ask again and again: for the log."""
     audit: AuditLog
+    traffic: Traffic
     loopback_hint: LoopbackHint
     chance: Chance
     metrics: MetricsRegistry

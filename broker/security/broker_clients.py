@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 from odradek.broker.security.authorization import CLUSTER_NAME, Authorizer, Operation, ResourceType
@@ -15,13 +16,17 @@ BROKER_CLIENT_IDS: Final = re.compile(
     r"odradek-(share-)?group-lag|AddPartitionsManager-\d+|Controller-\d+-to-broker-\d+-send-thread"
     r"|broker-\d+-(fetcher-\d+|peer|dead-letters|share-persister|txn-marker-sender|to-controller-.*)"
 )
-"""A broker also sends a few requests under its bare id."""
 
 
-def is_broker(config: KafkaConfig, authorizer: Authorizer, connection: ConnectionInfo, client_id: str) -> bool:
-    """Whether it has a broker's client id, listener and permission. Any client can choose the first."""
+def is_broker(
+    config: KafkaConfig, authorizer: Authorizer, connection: ConnectionInfo, client_id: str, brokers: Iterable[int] = ()
+) -> bool:
+    """Whether it has a broker's client id, listener and permission. Any client can choose the first.
+
+    `brokers` are the live ones, each of which sends a few requests under its bare id.
+    """
     return (
-        (client_id.isdecimal() or BROKER_CLIENT_IDS.fullmatch(client_id) is not None)
+        (BROKER_CLIENT_IDS.fullmatch(client_id) is not None or client_id in map(str, brokers))
         and connection.listener_name in (config.inter_broker_listener_name, config.control_plane_listener_name)
         and authorizer.authorize(
             connection, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME, explicit=False

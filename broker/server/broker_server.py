@@ -82,6 +82,7 @@ from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.controller.zk.znodes.payloads import EndPoint
 from odradek.log.files.handles import raise_descriptor_limit
+from odradek.network.server.connections.traffic import Traffic
 from odradek.network.server.requests.inline import NEVER
 from odradek.network.server.socket_server import SocketServer
 from odradek.platform import IS_WINDOWS
@@ -239,7 +240,7 @@ class BrokerServer:
         context.client_faults, context.loopback_hint = News(self.clock), LoopbackHint(config)
         context.workers = Workers(self.metrics, after_step=context.action_queue.run)
         context.telemetry = make_telemetry(context)
-        context.audit = AuditLog(self.clock.monotonic_ms)
+        context.audit, context.traffic = AuditLog(self.clock.monotonic_ms), Traffic(self.clock)
 
     def _start_http(self) -> None:
         self.health.add("broker state", lambda: None if self.state is BrokerState.RUNNING else self.state.name.lower())
@@ -369,6 +370,7 @@ class BrokerServer:
             inline=self.dispatcher.inline_rule() if may_decide_inline(self.config) else NEVER,
             request_log=self.request_watch.current,
             budget=budget.for_connections(self.log_manager.env.bound, self.clock),
+            traffic=context.traffic,
         )
         context.revocations.listeners.append(self.socket_server.close_users_of)
 

@@ -423,16 +423,16 @@ class GivenUp(Message, flexible=0):
     offsets: list[Offsets] = array(Offsets)
 
 
-def tags_of(message: Message) -> dict[int, bytes]:
+def tags_of(message: Message, tag: int = TAG) -> dict[int, bytes]:
     """The `unknown_tags` of a struct that carries `message`."""
-    return {TAG: message.encode(0)}
+    return {tag: message.encode(0)}
 
 
 def is_tagged(carrier: Struct) -> bool:
     return carrier.unknown_tags is not None and TAG in carrier.unknown_tags
 
 
-def carried(carrier: Struct, kind: type[T]) -> T | None:
+def carried(carrier: Struct, kind: type[T], tag: int = TAG) -> T | None:
     """Decode the message of type `kind` from a struct's tagged field; None if it has none. Raises `ProtocolError`."""
-    data = None if carrier.unknown_tags is None else carrier.unknown_tags.get(TAG)
+    data = None if carrier.unknown_tags is None else carrier.unknown_tags.get(tag)
     return kind.decode(data, 0) if data else None

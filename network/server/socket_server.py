@@ -24,6 +24,7 @@ from odradek.network.server.requests.metrics import RequestLog, RequestMetrics, 
 
 if TYPE_CHECKING:
     from odradek.network.sasl.mechanism import Credential
+    from odradek.network.server.connections.traffic import Traffic
     from odradek.network.server.requests.request import Request
     from odradek.platform.disk import Block
     from odradek.reporting.metrics import Metrics
@@ -80,7 +81,7 @@ class SocketServer:
 
     Life: construct (listeners with port 0 are bound, so that their real port can be advertised), `start`,
     `stop_accepting`, `shutdown`. `inline` names the requests that a processor may run itself; `request_log` is told
-    of finished ones; `budget` bounds connections by the descriptors available.
+    of finished ones; `budget` bounds connections by the descriptors available; `traffic` keeps their bytes.
     """
 
     def __init__(
@@ -93,6 +94,7 @@ class SocketServer:
         inline: InlineRule = NEVER,
         request_log: RequestLog = no_request_log,
         budget: ConnectionBudget | None = None,
+        traffic: Traffic | None = None,
     ) -> None:
         names = [listener.name for listener in config.listeners]
         if not names or len(set(names)) != len(names):
@@ -109,6 +111,7 @@ class SocketServer:
         self._inline = inline
         self._request_log = request_log
         self._budget = budget
+        self._traffic = traffic
         self._next_processor = 0
         self._started = False
         self._stopped_accepting = False
@@ -369,6 +372,7 @@ class SocketServer:
             max_idle_ms=config.connections_max_idle_ms,
             max_login_ms=config.sasl_login_timeout_ms,
             budget=self._budget,
+            traffic=self._traffic,
         )
         for name, tags, value in _gauges_of(processor):
             self._metrics.gauge(*name, partial(value, processor), **tags)

@@ -38,6 +38,7 @@ _JOBS = {
         "export": ("odradek.cli.admin.export", "Write such a file from a running cluster."),
         "topics": ("odradek.cli.admin.topics", "Create, list, describe, alter and delete topics."),
         "groups": ("odradek.cli.admin.groups", "Inspect consumer groups and change their offsets."),
+        "clients": ("odradek.cli.admin.clients", "Show who is writing and reading."),
         "configs": ("odradek.cli.admin.configs", "Show and change broker, topic and group configs and quotas."),
         "transactions": ("odradek.cli.admin.transactions", "Inspect transactions and abort hanging ones."),
         "users": ("odradek.cli.admin.users", "List, set and delete SCRAM users."),

@@ -86,7 +86,7 @@ def test_nothing_is_told_without_a_login(guarded: Cluster) -> None:
     connection = http.client.HTTPConnection(HOST, int(guarded.brokers[0].settings["odradek.http.port"]), timeout=30)
     for question in (
         "overview", "topics", "partitions", "sizes", "groups", "transactions", "internals", "broker?id=0", "acls",
-        "quotas", "consumers?topic=seen",
+        "quotas", "clients", "consumers?topic=seen",
     ):  # fmt: skip
         connection.request("GET", f"/console/api/{question}")
         answer = connection.getresponse()

@@ -109,7 +109,7 @@ TABLES = [
     ),
     ("subjects.js", "/schemas", "Subjects", "orders", leads("#/schemas/{0}")),
 ]
-WITHOUT_ACTIONS = {"access.js"}
+WITHOUT_ACTIONS = {"access.js", "clients.js"}
 
 
 def test_all_tables_are_listed():

@@ -15,6 +15,7 @@ route("/topics/:name", () => import("./views/topics/topic.js"));
 route("/partitions", () => import("./views/topics/partitions.js"));
 route("/groups", () => import("./views/groups.js"));
 route("/groups/:id", () => import("./views/group.js"));
+route("/clients", () => import("./views/clients.js"));
 route("/transactions", () => import("./views/transactions.js"));
 route("/transactions/:id", () => import("./views/transaction.js"));
 route("/records", () => import("./views/records/records.js"));

@@ -117,13 +117,15 @@ class _ReleaseAfter:
 class Outbox:
     """The parts not yet sent, in order. Owns its file ranges: each is released once, when sent or on `clear`."""
 
-    __slots__ = ("_cold", "_parts", "_range_at", "_range_end", "_warm_until")
+    __slots__ = ("_cold", "_parts", "_range_at", "_range_end", "_warm_until", "sent")
 
     def __init__(self) -> None:
         self._parts: deque[Any] = deque()
         self._range_at = -1  # next file position of the range at the head; -1 before its first byte
         self._range_end = 0
         self._warm_until = 0
+        self.sent = 0
+        """The bytes that it has written so far."""
         self._cold: tuple[FileRange, int, int] | None = None
 
     def __bool__(self) -> bool:
@@ -147,10 +149,12 @@ class Outbox:
                     sent = self._write_range(parts[0], transport)
                     if sent < 0:
                         return COLD
+                    self.sent += sent
                     if 0 < self._range_at < self._warm_until:
                         return BLOCKED  # it took less than offered, so it is full: no second call to be told so
                 else:
                     sent = self._write_buffers(transport)
+                    self.sent += sent
                 budget -= sent
         except BlockingIOError:
             return BLOCKED

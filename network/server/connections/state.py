@@ -49,6 +49,9 @@ class ConnectionState(Generic[R]):
         "authenticator",
         "body",
         "buffers_input",
+        "bytes_in",
+        "bytes_out",
+        "client_id",
         "closed",
         "fd",
         "filled",
@@ -93,6 +96,9 @@ class ConnectionState(Generic[R]):
         self.outbox = Outbox()
         self.warming: FileRange | None = None
         self.is_lent = False  # a thread that has lost the baton still uses the outbox and the socket
+        # For `traffic`, which other threads read. What goes through the outbox is counted there.
+        self.bytes_in = self.bytes_out = 0
+        self.client_id: str | None = None  # of its last request
         # Service.
         self.throttle: Timer | None = None
         self.reading = False  # registered with the loop

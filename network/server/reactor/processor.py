@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING
 from odradek.network.protocol.api import ApiKey
 from odradek.network.server.config import NEW_CONNECTIONS_PER_PROCESSOR, ListenerConfig
 from odradek.network.server.connections.connection_info import ANONYMOUS, ConnectionInfo, java_host
+from odradek.network.server.connections.traffic import Traffic
 from odradek.network.server.event_loop import EventLoop
 from odradek.network.server.limits.connection_budget import ConnectionBudget
 from odradek.network.server.reactor.baton import Replaced
@@ -81,6 +82,7 @@ class Processor:
         max_idle_ms: int,
         max_login_ms: int,
         budget: ConnectionBudget | None = None,
+        traffic: Traffic | None = None,
     ) -> None:
         self.id = processor_id
         self.listener = listener
@@ -88,6 +90,8 @@ class Processor:
         self._clock = clock
         self._privileged = privileged
         self._request_metrics = request_metrics
+        self._traffic = traffic or Traffic(clock)
+        self._traffic_slot = self._traffic.slot
         self._loop = EventLoop()
         self._table = ConnectionTable(self._loop, listener.name, quotas, clock, max_idle_ms, max_login_ms, budget)
         self._writer = ResponseWriter(self._table, request_metrics, cold_reads, clock, self._wake)
@@ -380,7 +384,8 @@ class Processor:
             except Empty:
                 return
             try:
-                self._table.add(self._make_connection(sock, address))
+                self._table.add(connection := self._make_connection(sock, address))
+                self._traffic.on_open(connection)
                 self._made += 1
             except Exception as error:
                 logger.warning("a new connection from %s could not be set up: %s", address, error)
@@ -405,6 +410,7 @@ class Processor:
     def _on_closed(self, connection: ServerConnection) -> None:
         self._writer.forget(connection)
         self._reader.forget(connection)
+        self._traffic.on_close(connection)
         for kept in list(connection.info.repeated.values()):
             kept.close()
         if connection.info.on_close is not None:
@@ -413,6 +419,9 @@ class Processor:
     def _flush_metrics(self) -> None:
         try:
             self._request_metrics.flush()
+            if (slot := self._traffic.slot) != self._traffic_slot:
+                self._traffic.collect(self._table, self._traffic_slot)
+                self._traffic_slot = slot
         finally:
             self._loop.call_later(_METRICS_FLUSH_S, self._flush_metrics)
 

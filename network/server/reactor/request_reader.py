@@ -187,6 +187,7 @@ class RequestReader(Admission):
                 elif not connection.transport.handshake_done:
                     self._handshake(connection)
                 elif count := connection.recv_into(self._scratch):
+                    connection.bytes_in += count
                     connection.last_active_ns = now
                     self._mark_used(connection)
                     small = self._small if connection.authenticator is None else self._small_for(connection)
@@ -233,6 +234,7 @@ class RequestReader(Admission):
                 self._close_at_end(connection, is_within_request=True)
                 return
             connection.filled += count
+            connection.bytes_in += count
             self._table.touch(connection, self._now())
         connection.body = None
         connection.ahead = [(len(body), body)]

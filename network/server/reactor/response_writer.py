@@ -230,6 +230,7 @@ class ResponseWriter:
                             sent = connection.send(data)
                         except BlockingIOError:
                             sent = 0
+                        connection.bytes_out += sent
                         if sent == len(data):
                             self._ended.append(request)
                             if connection.ahead or connection.buffers_input or not connection.reading:

@@ -2,10 +2,10 @@
 
 import { h } from "./dom.js";
 
-const GO = { o: "/", t: "/topics", p: "/partitions", g: "/groups", x: "/transactions", r: "/records", s: "/schemas", a: "/acls", q: "/quotas", i: "/internals" };
+const GO = { o: "/", t: "/topics", p: "/partitions", g: "/groups", c: "/clients", x: "/transactions", r: "/records", s: "/schemas", a: "/acls", q: "/quotas", i: "/internals" };
 const HELP = [
   ["/", "Filter the list"],
-  ["g t", "Topics; also g o overview, g p partitions, g g groups, g x transactions, g r records, g s schemas, g a ACLs, g q quotas, g i internals"],
+  ["g t", "Topics; also g o overview, g p partitions, g g groups, g c clients, g x transactions, g r records, g s schemas, g a ACLs, g q quotas, g i internals"],
   ["↑ ↓", "Move in a table; j and k, Page, Home and End too"],
   ["Enter", "Open the row"],
   ["u", "Go up to the parent list"],

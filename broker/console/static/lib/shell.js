@@ -15,12 +15,14 @@ const ICONS = {
   schemas: "M7 3C5 3 5 4 5 6s0 4-2 4c2 0 2 2 2 4s0 3 2 3M13 3c2 0 2 1 2 3s0 4 2 4c-2 0-2 2-2 4s0 3-2 3",
   internals: "M10 3v3M10 14v3M3 10h3M14 10h3M5 5l2 2M13 13l2 2M15 5l-2 2M7 13l-2 2M10 12a2 2 0 1 0 0-4 2 2 0 0 0 0 4z",
   access: "M5 9h10v8H5zM7 9V6a3 3 0 0 1 6 0v3M10 12v2",
+  clients: "M3 4h14v9H3zM7 17h6M10 13v4",
   transactions: "M4 7h11l-3-3M16 13H5l3 3",
 };
 const NAV = [
   ["overview", "Overview", "#/"],
   ["topics", "Topics", "#/topics"],
   ["groups", "Groups", "#/groups"],
+  ["clients", "Clients", "#/clients"],
   ["transactions", "Transactions", "#/transactions"],
   ["records", "Records", "#/records"],
   ["schemas", "Schemas", "#/schemas"],
