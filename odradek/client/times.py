@@ -32,6 +32,15 @@ def duration_text(milliseconds: int) -> str | None:
     return next((each for each in texts if milliseconds > 0 and parse_duration(each) == milliseconds), None)
 
 
+def rounded_duration_text(milliseconds: int) -> str:
+    """A duration in its two largest units from seconds to days, such as `3h20m`."""
+    for large, small in ("dh", "hm", "ms"):
+        if milliseconds >= _UNIT_MS[large]:
+            count, rest = divmod(milliseconds, _UNIT_MS[large])
+            return f"{count}{large}{rest // _UNIT_MS[small]}{small}"
+    return f"{milliseconds // 1000}s"
+
+
 def config_value(key: str, text: str) -> str:
     """The value to send to a broker: for a key that ends in `.ms`, a duration such as `1h` becomes milliseconds."""
     milliseconds = parse_duration(text.strip()) if key.endswith(".ms") else None

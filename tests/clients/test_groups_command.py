@@ -47,7 +47,7 @@ def test_the_life_of_a_group(
     assert (code, error) == (0, "")
     assert lines[0][:6] == ["GROUP", "TOPIC", "PARTITION", "CURRENT-OFFSET", "LOG-END-OFFSET", "LAG"]
     assert [line[:6] for line in lines[1:]] == [[group, topic, str(n), "10", "10", "0"] for n in (0, 1)]
-    assert lines[1][7:] == ["/127.0.0.1", "rdkafka"]
+    assert lines[1][7:] == ["/127.0.0.1", "rdkafka", "-", "-"]
     (_, row) = odradek("describe", group, "--members", "--verbose")[1]
     assert row[-2:] == ["2", f"{topic}(0,1)"]
     (_, row) = odradek("describe", group, "--state")[1]

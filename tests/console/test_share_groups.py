@@ -41,7 +41,8 @@ def test_a_share_group_in_every_view(cluster, visit):
     eventually(lambda: rows(page, "Groups") == [[HARM, "●Stable", "share", "0", "1", "5"]], "the group with its lag")
     page.get_by_role("link", name=HARM).click()
     assert rows(page, "Members") == [["share", member.id, "/127.0.0.1", f"{topic} (0)", "1"]]
-    assert rows(page, "Offsets") == [[topic, "0", "3", "10", "5", "1"]]
+    ((*offsets, age, members),) = rows(page, "Offsets")
+    assert (offsets, age.endswith("s"), members) == ([topic, "0", "3", "10", "5"], True, "1")
     expect(page.get_by_role("columnheader", name="Start offset")).to_be_visible()
     assert stat(page, "Lag") == "5"
 
@@ -53,5 +54,6 @@ def test_a_share_group_in_every_view(cluster, visit):
     dialog.get_by_role("button", name="Preview").click()
     expect(dialog.locator(".facts dd")).to_have_text("3 → 0")
     dialog.get_by_role("button", name="Set 1 offset").click()
-    eventually(lambda: rows(page, "Offsets") == [[topic, "0", "0", "10", "10", "0"]], "the new start offset")
+    eventually(lambda: rows(page, "Offsets")[0][:5] == [topic, "0", "0", "10", "10"], "the new start offset")
+    assert rows(page, "Offsets")[0][6] == "0"
     assert page.title() != "run"

@@ -446,3 +446,17 @@ def test_an_acl_whose_star_would_match_nothing_is_refused(cluster: Cluster, opti
 def test_an_acl_whose_star_is_meant_reaches_the_broker(cluster: Cluster, options: str) -> None:
     line = "acls add --deny --principal User:eve --operation read " + options
     assert "SECURITY_DISABLED" in odradek(cluster, *line.split(), code=1).err
+
+
+def test_the_list_of_clients_says_on_kafka_that_it_needs_odradek(cluster: Cluster) -> None:
+    if cluster.brokers[0].kind == "kafka":
+        done = odradek(cluster, "clients", "list", code=1)
+        assert (done.out, "needs Odradek" in done.err) == ("", True)
+    else:
+        assert "odradek" in {each["software"] for each in odradek(cluster, "clients", "list", "--json").json}
+
+
+def test_a_marked_reset_is_stored_and_its_lag_has_an_age(cluster: Cluster, topic: str) -> None:
+    odradek(cluster, "groups", "reset-offsets", topic, "--topic", topic, "--to-offset", "4", "--execute")
+    behind, empty = odradek(cluster, "groups", "describe", topic, "--json").json
+    assert (behind["lag"], behind["age_ms"] >= 0, empty["age_ms"], empty["age_note"]) == (6, True, None, None)

@@ -9,6 +9,7 @@ import subprocess
 import pytest
 
 from odradek.client.groups.offsets import commit_offsets
+from odradek.client.times import parse_duration
 from odradek.log.topic_partition import TopicPartition
 from odradek.spark_jobs.jobs.mirroring.groups import groups_of
 from tests.cluster.test_consume_protocols import Group
@@ -72,10 +73,10 @@ def test_list_and_describe(queue):
     assert row in queue.groups("list")
     assert row in queue.groups("list", "--type", "share")
     assert row not in queue.groups("list", "--type", "classic", "--type", "consumer")
-    assert [line.split() for line in queue.run("groups", "describe", group).out.splitlines()] == [
-        ["GROUP", "TOPIC", "PARTITION", "START-OFFSET", "LOG-END-OFFSET", "LAG", "#MEMBERS"],
-        [group, topic, "0", "3", "10", "5", "1"],
-    ]
+    heads, (*cells, age) = (line.split() for line in queue.run("groups", "describe", group).out.splitlines())
+    assert heads == ["GROUP", "TOPIC", "PARTITION", "START-OFFSET", "LOG-END-OFFSET", "LAG", "#MEMBERS", "AGE"]
+    assert cells == [group, topic, "0", "3", "10", "5", "1"]
+    assert parse_duration(age) is not None
     (member,) = queue.groups("describe", group, "--members", "--verbose")
     assert (member["consumer_id"], member["client_id"], member["assignment"]) == (
         queue.member.id,

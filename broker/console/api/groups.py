@@ -13,10 +13,11 @@ from odradek.broker.console.api.transactions import lasting
 from odradek.broker.console.question import Question
 from odradek.broker.console.reading import ask_each, offsets
 from odradek.client.errors import CommandError
+from odradek.client.groups.ages import Ages, unread_ranges
 from odradek.client.groups.bookkeeping import is_bookkeeping
-from odradek.client.groups.lag import partitions_of, topics_read, unread
+from odradek.client.groups.lag import deleted_unread, partitions_of, topics_read, unread
 from odradek.client.groups.offsets import committed_offsets
-from odradek.client.groups.share_offsets import GroupProgress, Progress, progress_of, total_lag
+from odradek.client.groups.share_offsets import GroupProgress, Progress, progress_of, total_lag, unfinished_ranges
 from odradek.client.groups.view import GroupView, view
 from odradek.client.java_hash import absolute, string_hash
 from odradek.client.offsets import EARLIEST, LATEST
@@ -31,6 +32,7 @@ from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFail
 LAGS_AT_ONCE = 40
 _ASSIGNED_AT_MOST = 2_000
 _ASSIGNED_TO_MEMBER = 100
+_AGES_MS, _AGES_BYTES = 1_000, 8 << 20
 
 
 def groups(client: ClusterClient, _question: Question) -> Any:
@@ -81,7 +83,10 @@ def lacks_a_lag(progress: GroupProgress) -> bool:
 
 
 def group(client: ClusterClient, question: Question) -> Any:
-    """One group: members, and each partition with its offset, end, lag and reader."""
+    """One group: members, and each partition with its offset, end, lag and reader.
+
+    `ages` has the age of each one's oldest unread record, and the number of offsets that were deleted unread.
+    """
     name = question.text("id")
     try:
         found = view(client, name)
@@ -103,8 +108,11 @@ def group(client: ClusterClient, question: Question) -> Any:
     shown = everything[:_ASSIGNED_AT_MOST]
     if found.is_share:
         rows = _share_rows(found, shown, progress, extent.ends)
+        waiting = unfinished_ranges(progress, extent.ends)
     else:
         rows = [[*tp, committed.get(tp), extent.ends.get(tp), owners.get(tp), behind.get(tp)] for tp in shown]
+        waiting = unread_ranges({tp: positions.get(tp) for tp in behind}, extent.firsts, extent.ends)
+    ages = Ages(client, _AGES_MS, _AGES_BYTES).of({tp: waiting[tp] for tp in shown if tp in waiting})
     return {
         "id": name,
         "type": found.group_type,
@@ -123,6 +131,7 @@ def group(client: ClusterClient, question: Question) -> Any:
             for member in sorted(found.members, key=lambda member: member.member_id)
         ],
         "offsets": rows,
+        "ages": [[ages.get(tp), deleted_unread(positions.get(tp), extent.firsts.get(tp))] for tp in shown],
         "transactions": _blocking(client, found, everything),
         "left_out": max(0, len(everything) - _ASSIGNED_AT_MOST),
     }

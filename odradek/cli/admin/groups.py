@@ -8,6 +8,7 @@ from typing import Any
 import click
 
 from odradek.cli.admin import share_groups
+from odradek.cli.admin.group_ages import age_cells, age_heads, ages_for_a_command, explain_ages
 from odradek.cli.admin.group_offsets_csv import (
     Offsets,
     export_warnings,
@@ -22,8 +23,9 @@ from odradek.cli.terminal.output import is_for_people, note, prefer, rows, say, 
 from odradek.cli.terminal.table import escaped
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
+from odradek.client.groups.ages import Ages, unread_ranges
 from odradek.client.groups.bookkeeping import is_bookkeeping
-from odradek.client.groups.lag import partitions_of, topics_read, unread
+from odradek.client.groups.lag import deleted_unread, partitions_of, topics_read, unread
 from odradek.client.groups.offsets import (
     Target,
     as_partitions,
@@ -95,12 +97,16 @@ def describe_(groups: tuple[str, ...], bootstrap_server: str, members: bool, sho
     The lag covers every partition of the topics that a group reads. Without a commit, all its records count.
     The offsets in which a Spark write records its progress have no lag.
 
+    AGE is that of the oldest unread record, by its timestamp, and needs Read on the topic. DELETED counts the offsets
+    that were deleted before the group had read them.
+
     A share group has a start offset instead, below which all records are finished: accepted, rejected or at their
     delivery limit. Its lag is the number of unfinished records.
     """
     missing = []
     with cluster(bootstrap_server) as client:
         wanted = groups or tuple(group.group_id for group in _list(client, ()))
+        ages = ages_for_a_command(client)
         for group_id in wanted:
             found = view(client, group_id)
             if not found.exists:
@@ -110,9 +116,9 @@ def describe_(groups: tuple[str, ...], bootstrap_server: str, members: bool, sho
             elif members:
                 _print_members(found, verbose)
             elif found.is_share:
-                share_groups.print_offsets(client, found)
+                share_groups.print_offsets(client, found, ages)
             else:
-                _print_offsets(client, found)
+                _print_offsets(client, found, ages)
     if missing:
         raise CommandError(f"no such group: {', '.join(missing)}; `odradek groups list` shows the groups")
 
@@ -347,23 +353,40 @@ def _list(client: ClusterClient, states: tuple[str, ...]) -> list[Any]:
     return [groups[name] for name in sorted(groups)]
 
 
-def _print_offsets(client: ClusterClient, group: GroupView) -> None:
+def _print_offsets(client: ClusterClient, group: GroupView, reader: Ages) -> None:
     positions = committed_offsets(client, group.group_id, is_bookkeeping)
     committed = positions or committed_offsets(client, group.group_id)
     owners = {partition: member for member in group.members for partition in member.partitions}
     topics = topics_read(group, positions)
     partitions = sorted({*committed, *owners, *partitions_of(client.metadata(sorted(topics)), topics)})
     firsts, ends = list_offsets(client, partitions, EARLIEST), end_offsets(client, partitions)
+    read = {each: committed.get(each) for each in partitions if each.topic in topics}
+    ages = reader.of(unread_ranges(read, firsts, ends))
+    deleted = {each: deleted_unread(offset, firsts.get(each)) for each, offset in read.items()}
     found: list[list[object]] = []
     for partition in partitions:
         offset, end, owner = committed.get(partition), ends.get(partition), owners.get(partition)
         lag = unread(offset, firsts.get(partition), end) if partition.topic in topics else None
         who = [None, None, None] if owner is None else [owner.member_id, owner.client_host, owner.client_id]
-        found.append([group.group_id, *partition, offset, end, lag, *who])
+        found.append(
+            [
+                group.group_id,
+                *partition,
+                offset,
+                end,
+                lag,
+                *who,
+                *age_cells(ages.get(partition)),
+                deleted.get(partition),
+            ]
+        )
     if not group.members:
         note(f"Group {escaped(group.group_id)} has no active members.")
     heads = "GROUP TOPIC PARTITION CURRENT-OFFSET LOG-END-OFFSET LAG CONSUMER-ID HOST CLIENT-ID"
-    rows(heads.split(), found)
+    rows([*heads.split(), *age_heads(), "DELETED"], found)
+    explain_ages(ages.values())
+    if any(deleted.values()):
+        note("DELETED: retention or delete-records has removed these offsets before the group had read them.")
 
 
 def _print_members(group: GroupView, verbose: bool) -> None:

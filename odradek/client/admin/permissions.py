@@ -10,7 +10,7 @@ from odradek.network.protocol.messages.metadata import MetadataRequest, Metadata
 if TYPE_CHECKING:
     from odradek.network.client.cluster_client import ClusterClient
 
-ALTER, DESCRIBE = 7, 8
+READ, ALTER, DESCRIBE = 3, 7, 8
 TOPICS_PER_REQUEST = 1000
 _METADATA_VERSION = 10  # the last that reports the operations on the cluster
 

@@ -22,3 +22,8 @@ def partitions_of(metadata: ClusterMetadata, topics: set[str]) -> list[TopicPart
 def unread(committed: int | None, first: int | None, end: int | None) -> int | None:
     """A partition's unread records: all without a commit, and none that are deleted. None if a bound is unknown."""
     return None if first is None or end is None else max(0, end - max(first, committed or 0))
+
+
+def deleted_unread(committed: int | None, first: int | None) -> int | None:
+    """The offsets that were deleted before the group had read them. None if there are none, or that is unknown."""
+    return None if committed is None or first is None or first <= committed else first - committed

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
+from odradek.client.groups.ages import Unread
 from odradek.client.groups.offsets import Target, new_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
@@ -128,4 +129,12 @@ def _progress(group: describing.DescribeShareGroupOffsetsResponseGroup) -> Group
         )
         for topic in group.topics
         for each in topic.partitions
+    }
+
+
+def unfinished_ranges(progress: GroupProgress, ends: Mapping[TopicPartition, int]) -> dict[TopicPartition, Unread]:
+    """The offsets from the start offset on, in the partitions that have a lag."""
+    starts = start_offsets(progress)
+    return {
+        tp: Unread(starts[tp], ends[tp]) for tp, each in progress.items() if each.lag and tp in starts and tp in ends
     }

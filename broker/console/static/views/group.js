@@ -9,6 +9,7 @@ import { topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { absent, button, empty, head, Notices, stats, twoLines } from "../lib/widgets.js";
 import { deleteGroup } from "./topics/actions.js";
+import { AGE_COLUMN, deletedNotice, lagAndAge, withAges } from "./ages.js";
 import { groupState } from "./groups.js";
 import { resetOffsets } from "./reset.js";
 
@@ -75,7 +76,8 @@ function offsetTable(life, kind) {
       { key: "partition", label: "Partition", width: "80px", phoneWidth: "58px", num: true },
       { key: "offset", label: kind.offset, width: "minmax(84px, 0.7fr)", phone: false, num: true, cell: (row) => count(row.offset) },
       { key: "end", label: "End", width: "minmax(84px, 0.7fr)", phone: false, num: true, cell: (row) => count(row.end) },
-      { key: "lag", label: "Lag", width: "minmax(70px, 0.6fr)", phoneWidth: "72px", num: true, cell: (row) => count(row.lag) },
+      { key: "lag", label: "Lag", width: "minmax(70px, 0.6fr)", phoneWidth: "92px", num: true, cell: (row) => count(row.lag), phoneCell: lagAndAge },
+      AGE_COLUMN,
       kind.readers,
     ],
     empty: empty(...kind.noOffsets),
@@ -105,7 +107,7 @@ export async function show({ page, life, args, facts }) {
         h("section", { class: "section" }, h("h2", null, "Members"), tables.members.element),
         h("section", { class: "section" }, h("h2", null, "Offsets"), tables.offsets.element));
     }
-    const rows = kind.rows(latest);
+    const rows = withAges(kind.rows(latest), latest.ages);
     const failed = rows.filter((row) => row.error);
     const known = rows.filter((row) => row.lag !== null);
     const uncommitted = known.filter((row) => row.offset === null && row.lag > 0).length;
@@ -115,6 +117,7 @@ export async function show({ page, life, args, facts }) {
     replace(sub, groupState(latest.state));
     notices.show([
       ...notices.blockers(latest.transactions),
+      deletedNotice(rows),
       latest.left_out ? ["warn", `Not shown: ${plural(latest.left_out, "more partition")}.`] : null,
       uncommitted ? ["warn", `Without a commit: ${plural(uncommitted, "partition")}. All their records count as lag.`] : null,
       failed.length ? ["warn", `The lag leaves out ${plural(failed.length, "partition")}: ${failed[0].error}`] : null,

@@ -1,0 +1,30 @@
+// A group's lag as a time: the age of each partition's oldest unread record.
+
+import { h } from "../lib/dom.js";
+import { count, duration, NONE, plural } from "../lib/format.js";
+import { state, twoLines } from "../lib/widgets.js";
+
+const WORDS = {
+  "markers-only": ["only markers", "No record is left to read. The lag counts only transaction markers and aborted records."],
+  unknown: ["unknown", "The record has no timestamp, needs Read on its topic, or could not be read within a second and 8 MiB."],
+};
+
+// The rows of a group's offsets, each with its `age` in milliseconds or an `ageNote`, and its `deleted` offsets.
+export const withAges = (rows, ages) => rows.map((row, index) => {
+  const [age, deleted] = ages?.[index] ?? [null, null];
+  return { ...row, deleted, ...(typeof age === "string" ? { age: null, ageNote: age } : { age }) };
+});
+
+function ageCell({ age, ageNote, deleted }) {
+  const [text, title] = WORDS[ageNote] ?? [age === null ? NONE : duration(Number(age)), null];
+  if (!deleted) return h("span", { class: ageNote ? "faint" : null, title }, text);
+  return h("span", { title: `${count(deleted)} unread offsets were deleted. ${title ?? ""}`.trim() }, state("bad", text));
+}
+
+export const AGE_COLUMN = { key: "age", label: "Oldest unread", width: "124px", phone: false, cell: ageCell };
+export const lagAndAge = (row) => twoLines(count(row.lag), row.age === null && !row.ageNote && !row.deleted ? null : ageCell(row));
+
+export function deletedNotice(rows) {
+  const marked = rows.filter((row) => row.deleted).length;
+  return marked ? ["bad", `Records were deleted before this group had read them, in ${plural(marked, "partition")} marked ■.`] : null;
+}

@@ -1,0 +1,125 @@
+"""The lag of a group as a time: the age of the oldest record that it has not read, by that record's timestamp."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import closing, suppress
+from typing import Final, NamedTuple
+
+from odradek.client.admin.permissions import READ, authorized_operations
+from odradek.client.batches import fetched
+from odradek.client.errors import CommandError
+from odradek.client.fetcher import Fetcher, FetchSettings
+from odradek.log.errors import LogError
+from odradek.log.records.record import iter_records
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.connection_pool import UnsupportedVersion
+from odradek.network.protocol.messages.fetch import PartitionData
+
+UNKNOWN: Final = "unknown"
+MARKERS_ONLY: Final = "markers-only"
+"""The lag consists of transaction markers, aborted records, and offsets that compaction has emptied."""
+
+_AT_ONCE: Final = 128
+_PARTITION_BYTES: Final = 32 << 10
+_RESPONSE_BYTES: Final = 1 << 20
+_BATCH_BYTES: Final = 16 << 20
+"""After decompression."""
+_POLL_MS: Final = 50
+_UNCOMMITTED, _COMMITTED = 0, 1
+
+Age = int | str
+"""Milliseconds, `MARKERS_ONLY` or `UNKNOWN`."""
+
+
+class Unread(NamedTuple):
+    """The offsets of a partition that a group has yet to read, and that still exist."""
+
+    start: int
+    end: int
+
+
+def unread_ranges(
+    positions: Mapping[TopicPartition, int | None],
+    firsts: Mapping[TopicPartition, int],
+    ends: Mapping[TopicPartition, int],
+) -> dict[TopicPartition, Unread]:
+    """What follows the positions, in the partitions that have a lag. Without a position, everything does."""
+    known = {tp: max(firsts[tp], at or 0) for tp, at in positions.items() if tp in firsts and tp in ends}
+    return {tp: Unread(start, ends[tp]) for tp, start in known.items() if start < ends[tp]}
+
+
+class Ages:
+    """Reads the oldest unread records. All calls together take about `time_ms` and `size` bytes at most."""
+
+    def __init__(self, client: ClusterClient, time_ms: int, size: int) -> None:
+        self._client = client
+        self._left_ms = time_ms
+        self._left_bytes = size
+        self._deadline_ms = 0
+
+    def of(self, unread: Mapping[TopicPartition, Unread]) -> dict[TopicPartition, Age]:
+        """The age in each partition. The largest lags are read first. Raises OSError and ApiError."""
+        clock = self._client.clock
+        found: dict[TopicPartition, Age] = dict.fromkeys(unread, UNKNOWN)
+        self._deadline_ms = clock.monotonic_ms() + self._left_ms
+        if unread and self._has_room():
+            wanted = sorted(self._readable(unread), key=lambda tp: unread[tp].start - unread[tp].end)
+            for at in range(0, len(wanted), _AT_ONCE):
+                # Only a read_committed response names the aborted records, and it ends before an open transaction.
+                held_back = self._read({tp: unread[tp] for tp in wanted[at : at + _AT_ONCE]}, _COMMITTED, found)
+                self._read(held_back, _UNCOMMITTED, found)
+        self._left_ms = self._deadline_ms - clock.monotonic_ms()
+        return found
+
+    def _has_room(self) -> bool:
+        return self._left_bytes > 0 and self._client.clock.monotonic_ms() < self._deadline_ms
+
+    def _readable(self, unread: Mapping[TopicPartition, Unread]) -> list[TopicPartition]:
+        """The partitions that the user may read. Brokers would log each denied fetch of a page that stays open."""
+        with suppress(UnsupportedVersion):  # before Kafka 2.3
+            _, operations = authorized_operations(self._client, sorted({tp.topic for tp in unread}))
+            return [tp for tp in unread if operations[tp.topic] >> READ & 1]
+        return list(unread)
+
+    def _read(
+        self, unread: Mapping[TopicPartition, Unread], isolation: int, found: dict[TopicPartition, Age]
+    ) -> dict[TopicPartition, Unread]:
+        """Add ages to `found`. Returns what is left of the partitions in which an open transaction came first."""
+        held_back: dict[TopicPartition, Unread] = {}
+
+        def decode(tp: TopicPartition, data: PartitionData, offset: int, _: int | None) -> tuple[int | None, None]:
+            self._left_bytes -= len(data.records or b"")  # type: ignore[arg-type]  # a client gets no file range
+            if self._client.clock.monotonic_ms() >= self._deadline_ms:
+                return None, None
+            try:
+                timestamp, offset = _first_record(tp, data, Unread(offset, unread[tp].end))
+            except (CommandError, LogError):
+                return None, None
+            if timestamp is not None:
+                found[tp] = UNKNOWN if timestamp < 0 else max(0, self._client.clock.wall_ms() - timestamp)
+            elif offset >= unread[tp].end:
+                found[tp] = MARKERS_ONLY
+            elif isolation == _COMMITTED and 0 <= data.last_stable_offset <= offset:
+                held_back[tp] = Unread(offset, unread[tp].end)
+            else:
+                return offset, None
+            return None, None
+
+        clock = self._client.clock
+        left_ms = max(1, self._deadline_ms - clock.monotonic_ms())
+        settings = FetchSettings(isolation, _POLL_MS, 1, _PARTITION_BYTES, _RESPONSE_BYTES, timeout_ms=left_ms)
+        with closing(Fetcher[None](self._client, clock, settings, decode, on_error=lambda error: None)) as fetcher:
+            fetcher.assign({tp: each.start for tp, each in unread.items()}, {})
+            while fetcher.positions and self._has_room():
+                fetcher.out_of_range.clear()  # retention has passed them meanwhile
+                next(fetcher.read(), None)
+        return held_back
+
+
+def _first_record(tp: TopicPartition, data: PartitionData, unread: Unread) -> tuple[int | None, int]:
+    """The timestamp of the first unread record of a response, if it has one, and the offset after the response."""
+    content = fetched(tp, data, *unread)
+    records = (record for batch in content.batches for record in iter_records(batch, _BATCH_BYTES))
+    return next((each.timestamp for each in records if unread.start <= each.offset < unread.end), None), content.end
