@@ -111,6 +111,7 @@ nav:
           - ZooKeeper outage or data loss: operations/lost-zookeeper.md
           - Backup and restore: operations/backup-and-restore.md
           - Undoing bad records: operations/bad-records.md
+          - A stuck consumer: operations/stuck-consumer.md
           - Keeping a standby: operations/standby.md
           - A site is lost: operations/lost-site.md
   - Monitoring:
@@ -119,6 +120,7 @@ nav:
       - Metrics and dashboards: monitoring/metrics.md
       - Standbys and backups: monitoring/standby-and-backups.md
       - Client metrics: monitoring/client-telemetry.md
+      - Who is writing and reading: monitoring/clients.md
       - Logging: monitoring/logging.md
       - The audit log: monitoring/audit.md
   - Security:

@@ -208,6 +208,37 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is unreachable, or reports no backup"
           runbook_url: docs/monitoring/standby-and-backups.md#alerts
+  # The windows of a few minutes bridge the gaps of a rebalance, and of a coordinator's move to another broker.
+  - name: odradek-groups
+    rules:
+      - alert: OdradekConsumerStuck
+        # Ten minutes in the expression, and five in the delay. A lag of 1 is usually the marker of the last transaction.
+        expr: >-
+          max without (instance) (max_over_time(kafka_consumergroup_lag{job="odradek"}[2m]))
+          > (max without (instance) (max_over_time(kafka_consumergroup_lag[2m] offset 10m)) > 1)
+          and max without (instance) (max_over_time(kafka_consumergroup_current_offset[10m]))
+          == min without (instance) (min_over_time(kafka_consumergroup_current_offset[10m]))
+          and max without (instance) (max_over_time(odradek_consumergroup_assigned[10m])) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.consumergroup }} makes no progress in {{ $labels.topic }}-{{ $labels.partition }}"
+          runbook_url: docs/operations/stuck-consumer.md#find-the-record
+      - alert: OdradekGroupRebalancing
+        # A rolling deployment takes up to four generations for each member, however long it lasts.
+        expr: >-
+          max without (instance) (last_over_time(odradek_consumergroup_generation{job="odradek"}[2m]))
+          - min without (instance) (min_over_time(odradek_consumergroup_generation[2h]))
+          > 10 + 5 * max without (instance) (max_over_time(kafka_consumergroup_members[2h]))
+          and max without (instance) (max_over_time(odradek_consumergroup_generation[8m]))
+          > min without (instance) (min_over_time(odradek_consumergroup_generation[8m]))
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.consumergroup }} has rebalanced {{ $value }} times in two hours, and goes on"
+          runbook_url: docs/operations/troubleshooting.md#a-group-keeps-rebalancing
   - name: odradek-registry
     rules:
       - alert: SchemaRegistryDown

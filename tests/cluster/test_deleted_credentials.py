@@ -93,16 +93,16 @@ class Browser:
     """Logs in to a broker's console."""
 
     def __init__(self, broker, user):
-        self._port, self._headers = int(broker.settings["odradek.http.port"]), {"content-type": "application/json"}
+        self._port, self.headers = int(broker.settings["odradek.http.port"]), {"content-type": "application/json"}
         with self.open("login", {"user": user, "password": USERS.get(user, "secret")}) as response:
             assert response.status == 200, response.read()
-            self._headers["cookie"] = response.headers["set-cookie"].partition(";")[0]
+            self.headers["cookie"] = response.headers["set-cookie"].partition(";")[0]
 
     @contextlib.contextmanager
     def open(self, name, body=None):
         with contextlib.closing(http.client.HTTPConnection(HOST, self._port, timeout=20)) as connection:
             connection.request(
-                "POST" if body else "GET", f"/console/api/{name}", body and json.dumps(body), self._headers
+                "POST" if body else "GET", f"/console/api/{name}", body and json.dumps(body), self.headers
             )
             yield connection.getresponse()
 

@@ -12,6 +12,7 @@ from tests.operations.hosts import NAMES, running_site
 from tests.operations.installed_cluster import HEALTH, WITH_ZOOKEEPER, InstalledCluster
 from tests.operations.pages import page_text
 from tests.site.page_index import SECTIONS, pages_of
+from tests.site.test_commands_are_run import RUN
 from tests.support.crashes import ENDED, WAITS
 from tests.support.platforms import linux_only
 from tests.support.polling import eventually
@@ -65,7 +66,8 @@ def test_every_runbook_is_in_the_guide_and_has_a_test():
     guide = re.findall(r"^- \[.*\]\(([a-z-]+)\.md\)", page_text("README.md"), re.MULTILINE)
     [runbooks] = [entry["Runbooks"] for entry in SECTIONS["Operations"] if "Runbooks" in entry]
     assert list(pages_of(runbooks)) == [f"operations/{page}.md" for page in ("README", *guide)]
-    assert {f"test_{page.replace('-', '_')}" for page in guide} <= {*globals(), *vars(upgrading)}
+    elsewhere = {test.partition("::")[2] for test in RUN.values()}  # that module checks that they exist
+    assert {f"test_{page.replace('-', '_')}" for page in guide} <= {*globals(), *elsewhere}
 
 
 def test_installation(cluster):

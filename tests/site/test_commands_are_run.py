@@ -15,6 +15,7 @@ SECURITY = "tests/operations/test_security_page.py::test_from_nothing_to_scram"
 
 RUN = {
     "docs/monitoring/health.md": "tests/cluster/test_zookeeper_health.py::test_the_command_of_the_manual",
+    "docs/monitoring/clients.md": "tests/cluster/test_on_call.py::test_who_is_filling_the_disk",
     "docs/monitoring/client-telemetry.md": REFERENCE,
     "docs/kafka/kafka-4.md": "tests/cluster/test_features.py::test_the_commands_of_the_manual",
     "docs/kafka/migration.md": "tests/cluster/test_migrate_live.py::test_each_group_reads_each_record_once",
@@ -31,6 +32,7 @@ RUN = {
     "docs/operations/processes.md": GUIDE + "processes",
     "docs/operations/replacing-a-broker.md": GUIDE + "replacing_a_broker",
     "docs/operations/standby.md": STANDBY + "standby",
+    "docs/operations/stuck-consumer.md": "tests/cluster/test_on_call.py::test_stuck_consumer",
     "docs/operations/storage-recovery.md": GUIDE + "storage_recovery",  # and tests/tiering/test_recoveries.py
     "docs/operations/rolling-restart.md": GUIDE + "rolling_restart",
     "docs/operations/tiered-storage.md": "tests/tiering/test_switches.py::test_the_set_up_of_the_manual",

@@ -97,14 +97,14 @@ def _classic_view(group: DescribedGroup) -> GroupView:
             member.group_instance_id,
             member.client_host,
             member.client_id,
-            _assigned(bytes(member.member_assignment)),
+            assigned_in(bytes(member.member_assignment)),
         )
         for member in group.members
     ]
     return GroupView(group.group_id, "classic", group.group_state, group.protocol_data or "-", members)
 
 
-def _assigned(assignment: bytes) -> list[TopicPartition]:
+def assigned_in(assignment: bytes) -> list[TopicPartition]:
     """Decode the partitions of an assignment. The list is empty for what is not in the consumers' format."""
     try:
         content = ConsumerProtocolAssignment.decode_versioned(assignment)

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
 from itertools import count
 from typing import NamedTuple
 
@@ -13,6 +14,7 @@ from odradek.broker.coordinators.groups.group import Group, GroupBase
 from odradek.broker.coordinators.groups.group_offsets import CommittedOffset
 from odradek.broker.coordinators.groups.offsets.topic_ids import OffsetTest
 from odradek.client.groups.bookkeeping import is_bookkeeping
+from odradek.client.groups.view import assigned_in
 from odradek.log.topic_partition import TopicPartition
 
 SLICE = 500
@@ -34,6 +36,7 @@ class PartitionLag(NamedTuple):
     partition: int
     committed: int
     lag: int | None
+    is_assigned: bool = False
 
 
 @dataclass(slots=True)
@@ -57,6 +60,8 @@ class LagSample:
     """Committed offsets that count in a `TopicLag` but are not among its partitions."""
     omitted: int = 0
     """Committed offsets that count nowhere."""
+    generations: dict[str, int] = field(default_factory=dict)
+    """The generation or the epoch of each group in `members`."""
     share: LagSample | None = None
     """The same for the share groups, if this broker coordinates any."""
 
@@ -98,10 +103,14 @@ class LagMeasurement:
         sample = LagSample()
         commits: dict[tuple[str, str], _Commits] = {}
         wanted: set[TopicPartition] = set()
+        groups: dict[str, ClassicGroup | ConsumerGroup] = {}
         for members, group in self._ordered_groups():
             is_too_long = len(group.group_id) > MAX_GROUP_ID
             if len(sample.members) < self._limit and not is_too_long:
                 sample.members[group.group_id] = members
+                sample.generations[group.group_id] = (
+                    group.epoch if isinstance(group, ConsumerGroup) else group.generation_id
+                )
             if len(commits) >= self._limit or is_too_long:
                 sample.omitted += len(group.offsets)
                 continue
@@ -112,12 +121,14 @@ class LagMeasurement:
                 else:
                     sample.omitted += len(of_topic)
                 self._tick()
+            groups[group.group_id] = group
         ends = self._high_watermarks(wanted)
         room = self._partition_limit
+        assigned_to = lru_cache(1)(lambda group_id: self._assigned_to(groups[group_id]))  # its topics follow each other
         for (group_id, topic), of_topic in commits.items():
             total = TopicLag(group_id, topic)
             fits = len(of_topic) <= room
-            sample.unavailable += self._add_up(total, of_topic, ends, keep=fits)
+            sample.unavailable += self._add_up(total, of_topic, ends, assigned_to(group_id) if fits else None)
             sample.topics.append(total)
             if fits:
                 room -= len(of_topic)
@@ -125,8 +136,8 @@ class LagMeasurement:
                 sample.summed_only += len(of_topic)
         return sample
 
-    def _ordered_groups(self) -> list[tuple[int, GroupBase]]:
-        by_id: dict[str, tuple[int, GroupBase]] = {}
+    def _ordered_groups(self) -> list[tuple[int, ClassicGroup | ConsumerGroup]]:
+        by_id: dict[str, tuple[int, ClassicGroup | ConsumerGroup]] = {}
         for group in self._groups():
             if isinstance(group, ClassicGroup | ConsumerGroup) and not group.is_dead:
                 by_id[group.group_id] = len(group.members), group
@@ -147,8 +158,24 @@ class LagMeasurement:
             self._tick()
         return by_topic
 
-    def _add_up(self, total: TopicLag, commits: _Commits, ends: Mapping[TopicPartition, int], *, keep: bool) -> int:
-        """Add a topic's commits and their lag to `total`. Returns the number of partitions without a high watermark."""
+    def _assigned_to(self, group: ClassicGroup | ConsumerGroup) -> set[TopicPartition]:
+        found = set()
+        for partition in _assigned(group):
+            found.add(partition)
+            self._tick()
+        return found
+
+    def _add_up(
+        self,
+        total: TopicLag,
+        commits: _Commits,
+        ends: Mapping[TopicPartition, int],
+        assigned: set[TopicPartition] | None,
+    ) -> int:
+        """Add a topic's commits and their lag to `total`. Returns the number of partitions without a high watermark.
+
+        Without `assigned`, only the sums are kept.
+        """
         unavailable = 0
         for partition, offset in commits.items():
             end = ends.get(partition)
@@ -158,7 +185,21 @@ class LagMeasurement:
                 unavailable += 1
             else:
                 total.lag = (total.lag or 0) + lag
-            if keep:
-                total.partitions.append(PartitionLag(partition.partition, offset, lag))
+            if assigned is not None:
+                total.partitions.append(PartitionLag(partition.partition, offset, lag, partition in assigned))
             self._tick()
         return unavailable
+
+
+def _assigned(group: ClassicGroup | ConsumerGroup) -> Iterator[TopicPartition]:
+    """The partitions of a group's members. The group's lock is held only for a copy of their assignments."""
+    if isinstance(group, ClassicGroup):
+        with group.lock:
+            assignments = group.current_assignment()
+        for each in assignments.values():
+            yield from assigned_in(each)
+    else:
+        with group.lock:
+            names, current = {each.topic_id: name for name, each in group.topics.items()}, [*group.assignments.values()]
+        for member in current:
+            yield from (TopicPartition(names.get(topic_id, ""), number) for topic_id, number in member.held)

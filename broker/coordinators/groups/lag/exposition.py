@@ -68,11 +68,14 @@ class GroupLag:
 def lag_lines(sample: LagSample, age_ms: int) -> Iterator[str]:
     """A sample in Prometheus' text format."""
     topics = sample.topics
-    yield from _family(f"{_PREFIX}members", "Members of the group", _members(sample))
+    yield from _family(f"{_PREFIX}members", "Members of the group", _by_group(sample.members))
     yield from _family(f"{_PREFIX}current_offset", "Committed offset", _partitions(topics, "committed"))
     yield from _family(f"{_PREFIX}lag", "High watermark minus committed offset", _partitions(topics, "lag"))
     yield from _family(f"{_PREFIX}current_offset_sum", "Sum of the committed offsets", _sums(topics, "committed"))
     yield from _family(f"{_PREFIX}lag_sum", "Sum of the lag of the topic's partitions", _sums(topics, "lag"))
+    rows: Rows = ((labels, int(each or 0)) for labels, each in _partitions(topics, "is_assigned"))
+    yield from _family("odradek_consumergroup_assigned", "Whether a member has the partition", rows)
+    yield from _family("odradek_consumergroup_generation", "Generation or group epoch", _by_group(sample.generations))
     yield from _family(f"{_OWN_PREFIX}age_seconds", "Age of the lag sample", [("", age_ms / 1000)])
     rows = _missing(sample)
     yield from _family(f"{_OWN_PREFIX}missing_offsets", "Committed offsets without an individual lag series", rows)
@@ -82,7 +85,7 @@ def lag_lines(sample: LagSample, age_ms: int) -> Iterator[str]:
 
 def _share_lines(sample: LagSample) -> Iterator[str]:
     topics, label = sample.topics, _SHARE_LABEL
-    yield from _family("kafka_sharegroup_members", "Members of the share group", _members(sample, label))
+    yield from _family("kafka_sharegroup_members", "Members of the share group", _by_group(sample.members, label))
     yield from _family("kafka_sharegroup_start_offset", "Start offset", _partitions(topics, "committed", label))
     yield from _family("kafka_sharegroup_lag", "Records that are not finished", _partitions(topics, "lag", label))
     yield from _family("kafka_sharegroup_lag_sum", "Sum of the lag of the partitions", _sums(topics, "lag", label))
@@ -90,8 +93,8 @@ def _share_lines(sample: LagSample) -> Iterator[str]:
     yield from _family("odradek_sharegroup_lag_missing_offsets", "Share partitions without a lag series", rows)
 
 
-def _members(sample: LagSample, label: str = _LABEL) -> Rows:
-    return ((f'{{{label}="{quoted(group)}"}}', count) for group, count in sample.members.items())
+def _by_group(counts: dict[str, int], label: str = _LABEL) -> Rows:
+    return ((f'{{{label}="{quoted(group)}"}}', count) for group, count in counts.items())
 
 
 def _missing(sample: LagSample) -> Rows:

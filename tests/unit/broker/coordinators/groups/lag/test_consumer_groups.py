@@ -1,7 +1,10 @@
 """Consumer group lag: values, limits, and the requests to leaders."""
 
+from types import SimpleNamespace
+
 import pytest
 
+from odradek.broker.coordinators.groups.assignment.model import CurrentAssignment, TopicMetadata
 from odradek.broker.coordinators.groups.classic.group import ClassicGroup
 from odradek.broker.coordinators.groups.consumer.group import ConsumerGroup
 from odradek.broker.coordinators.groups.group_offsets import CommittedOffset, OffsetAndMetadata
@@ -10,6 +13,7 @@ from odradek.broker.coordinators.groups.lag.consumer_groups import LagMeasuremen
 from odradek.broker.coordinators.groups.lag.high_watermarks import LeaderHighWatermarks
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages import consumer_protocol_assignment as embedded
 from odradek.network.protocol.messages.list_offsets import (
     ListOffsetsPartitionResponse,
     ListOffsetsResponse,
@@ -22,7 +26,8 @@ END = 100
 
 def group(group_id, members=0, kind=ClassicGroup, **topics):
     made = kind.make(group_id, ManualClock())
-    made.members.update({f"member-{number}": object() for number in range(members)})
+    names = [f"member-{number}" for number in range(members)]
+    made.members.update({name: SimpleNamespace(member_id=name, assignment=b"") for name in names})
     for topic, offsets in topics.items():
         for number, offset in enumerate(offsets):
             made.offsets.committed[TopicPartition(topic, number)] = CommittedOffset(0, OffsetAndMetadata(offset))
@@ -38,6 +43,19 @@ def test_lag_is_never_negative_and_needs_a_commit(kind):
     sample = measure(group("g", 2, kind, t=[40, END + 5, -1]))
     assert sample.members == {"g": 2}
     assert sample.topics == [TopicLag("g", "t", 145, 60, [PartitionLag(0, 40, 60), PartitionLag(1, 105, 0)])]
+
+
+def test_both_protocols_tell_their_generation_and_the_partitions_that_members_have():
+    classic, modern = group("a", 2, t=[0, 0], u=[0]), group("b", 1, ConsumerGroup, t=[0, 0], u=[0])
+    held = embedded.ConsumerProtocolAssignment(assigned_partitions=[embedded.TopicPartition(topic="t", partitions=[1])])
+    classic.members["member-0"].assignment, classic.members["member-1"].assignment = held.encode_versioned(0), b"?"
+    modern.topics = {"t": TopicMetadata(b"t" * 16, 2)}
+    modern.assignments["member-0"] = CurrentAssignment(assigned=frozenset({(b"t" * 16, 1)}))
+    classic.generation_id, modern.epoch = 66, 5
+    sample = measure(classic, modern)
+    assert sample.generations == {"a": 66, "b": 5}
+    assert [[each.is_assigned for each in topic.partitions] for topic in sample.topics] == [[False, True], [False]] * 2
+    assert measure(classic, modern, limit=1).generations == {"a": 66}
 
 
 def test_an_unknown_high_watermark_gives_no_lag_instead_of_zero():

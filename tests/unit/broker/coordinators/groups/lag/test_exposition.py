@@ -81,15 +81,18 @@ def test_a_failed_sample_shows_nothing_and_is_taken_again():
 
 
 def test_names_labels_and_values():
-    topic = TopicLag('g"', "t", 9, 6, [PartitionLag(0, 4, 6), PartitionLag(1, 5, None)])
+    topic = TopicLag('g"', "t", 9, 6, [PartitionLag(0, 4, 6, True), PartitionLag(1, 5, None)])
     labels = {"consumergroup": 'g"', "topic": "t"}
-    assert parsed(lag_lines(LagSample({'g"': 2}, [topic], 1, 2, 3), 500)) == [
+    assert parsed(lag_lines(LagSample({'g"': 2}, [topic], 1, 2, 3, {'g"': 7}), 500)) == [
         ("kafka_consumergroup_members", {"consumergroup": 'g"'}, 2),
         ("kafka_consumergroup_current_offset", labels | {"partition": "0"}, 4),
         ("kafka_consumergroup_current_offset", labels | {"partition": "1"}, 5),
         ("kafka_consumergroup_lag", labels | {"partition": "0"}, 6),
         ("kafka_consumergroup_current_offset_sum", labels, 9),
         ("kafka_consumergroup_lag_sum", labels, 6),
+        ("odradek_consumergroup_assigned", labels | {"partition": "0"}, 1),
+        ("odradek_consumergroup_assigned", labels | {"partition": "1"}, 0),
+        ("odradek_consumergroup_generation", {"consumergroup": 'g"'}, 7),
         ("odradek_consumergroup_lag_age_seconds", {}, 0.5),
         ("odradek_consumergroup_lag_missing_offsets", {"reason": "unavailable"}, 1),
         ("odradek_consumergroup_lag_missing_offsets", {"reason": "summed_only"}, 2),
