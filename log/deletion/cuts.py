@@ -262,9 +262,7 @@ def sync_start(log: PartitionLog, log_start_offset: int) -> None:
     log.maybe_flush_metadata_file()
     write_start(log.directory, log_start_offset)
     fsync_directory(log.directory)
-    if not log.name_is_durable:
-        fsync_directory(log.parent_dir)
-        log.name_is_durable = True
+    log.sync_name()
 
 
 def discard_snapshots_of(log: PartitionLog, segments: Iterable[LogSegment]) -> None:

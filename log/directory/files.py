@@ -97,6 +97,10 @@ class DirectoryFiles:
         self.loading_finished = False
         self.was_locked = False
         """Whether this broker has ever taken the directory's lock."""
+        self.next_sync = 1
+        """The number of the next `sync_names` to begin, which covers all names made so far. Lock-free for readers."""
+        self._last_sync = 0
+        self._syncing = TracedLock()
         self._lock_fd = -1
 
     def prepare(self) -> None:
@@ -164,6 +168,15 @@ class DirectoryFiles:
         fsync_directory(self.path)
 
     # ---- partition directories
+
+    def sync_names(self, number: int) -> None:
+        """Make the names durable that existed while `next_sync` was `number`. Many new logs thus share one sync."""
+        if self._last_sync < number:
+            with self._syncing:
+                if self._last_sync < number:
+                    self.next_sync = (own := self.next_sync) + 1
+                    fsync_directory(self.path)
+                    self._last_sync = own
 
     def partition_directories(self) -> list[str]:
         """Paths of the sub-directories that should be partitions."""

@@ -154,7 +154,7 @@ class LogDurability(LogJournaling):
             if due and self.topic_id is not None:
                 # The name in a directory that is new itself is synced when the log is flushed for the first time.
                 file = PartitionMetadataFile(self.directory, self.parent_dir)
-                file.write(self.topic_id, sync_name=self.name_is_durable)
+                file.write(self.topic_id, sync_name=not self.name_sync)
             self.metadata_dirty = False
 
     # ---- flushing and closing
@@ -178,13 +178,34 @@ class LogDurability(LogJournaling):
         with self.io(f"flushing {self.topic_partition}"):
             self._write_through(self.local.flush, offset)
             with self.lock:
-                if self.offline or self.local.truncations != truncations:
-                    return
-                gap = self.gap_offset  # the next start has to find it again, until it is dealt with
-                self.local.mark_flushed(recovery_point if gap is None else min(recovery_point, gap))
+                if not self.offline and self.local.truncations == truncations:
+                    self._mark_flushed(recovery_point)
 
-    def take_producer_snapshot(self) -> None:
-        """Write a producer snapshot at the log end offset, durably.
+    def _mark_flushed(self, offset: int) -> None:
+        gap = self.gap_offset  # the next start has to find it again, until it is dealt with
+        self.local.mark_flushed(offset if gap is None else min(offset, gap))
+
+    def flush_for_stop(self) -> None:
+        """Flush a log that takes no more appends, and write its producer snapshot.
+
+        One sync of the directory covers the names of the epochs, the segments and the snapshot. No loss of power can
+        need an earlier one: until the recovery point rises, a start rebuilds the epochs and snapshots from the batches.
+        """
+        local = self.local
+        if self.offline or not local.unflushed_messages:
+            self.flush(force_active=True)
+            self.take_producer_snapshot()
+            return
+        with self.lock, self.io(f"flushing {self.topic_partition}"):
+            self.active_segment.become_inactive()  # its closing entry would need another sync of the time index
+            self._write_leader_epochs(partial(self.leader_epoch_cache.flush, sync_name=False))
+            self._write_through(partial(local.flush, sync_name=False), self.log_end_offset + 1)
+            if not self.take_producer_snapshot():
+                fsync_directory(self.directory)
+            self._mark_flushed(self.log_end_offset)
+
+    def take_producer_snapshot(self) -> bool:
+        """Write a producer snapshot at the log end offset, durably. Returns whether that has synced the directory.
 
         Its name, too, and if there is one already, that one: after a clean shutdown a log without any snapshot is one
         that no producer has written to.
@@ -194,10 +215,12 @@ class LogDurability(LogJournaling):
             producers.map_end_offset = self.log_end_offset
             producers.take_snapshot(sync=False)
             newest = producers.latest_snapshot_offset
-            if newest is not None and not producers.is_durable:
-                producers.sync_snapshot(newest)
-                fsync_directory(self.directory)
-                producers.is_durable = True
+            if newest is None or producers.is_durable:
+                return False
+            producers.sync_snapshot(newest)
+            fsync_directory(self.directory)
+            producers.is_durable = True
+            return True
 
     def rename_dir(self, name: str) -> None:
         """Give the partition directory another name within the same log directory.

@@ -75,10 +75,14 @@ class LogJournaling(LogBase):
         since = None if self.link is None else min(self.link.synced_offset, self.recovery_point)
         self._write_through(partial(self.local.sync, since=since), offset)
 
+    def sync_name(self) -> None:
+        """Make the name of the log's directory durable, which precedes any sync within it. Raises `OSError`."""
+        if number := self.name_sync:
+            self.local.log_dir.sync_names(number)
+            self.name_sync = 0
+
     def _write_through(self, write: Callable[[int], None], offset: int) -> None:
-        if not self.name_is_durable:
-            fsync_directory(self.parent_dir)
-            self.name_is_durable = True
+        self.sync_name()
         try:
             write(offset)
         except FileNotFoundError:

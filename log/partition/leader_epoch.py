@@ -239,15 +239,15 @@ class LeaderEpochCache:
             self.is_dirty, self.is_durable = True, False
         self.flush()
 
-    def flush(self) -> None:
-        """Writes what the file does not have yet, durably."""
+    def flush(self, *, sync_name: bool | None = None) -> None:
+        """Writes what the file does not have yet, durably. If `sync_name` is False, the caller syncs the directory."""
         with self.write_lock:
             with self._lock:
                 if self.is_durable:
                     return
                 entries = self.entries
             if self._checkpoint is not None:
-                self._checkpoint.write(entries)
+                self._checkpoint.write(entries, sync_name=sync_name)
             with self._lock:
                 if entries == self.entries:
                     self.is_dirty, self.is_durable = False, True

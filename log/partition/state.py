@@ -100,7 +100,7 @@ class LogBase:
         "lock",
         "metadata_dirty",
         "missing",
-        "name_is_durable",
+        "name_sync",
         "notes",
         "offline",
         "producers",
@@ -136,8 +136,8 @@ class LogBase:
         self.topic_id = topic_id
         self._epoch_checkpoint = epoch_checkpoint
         self.metadata_dirty = False
-        self.name_is_durable = True
-        """False for a directory that is not known to have been synced: its name is, before anything in it."""
+        self.name_sync = 0
+        """Until this log has made its directory's name durable: the sync of the log directory that covers the name."""
         self._high_watermark = LogOffsetMetadata(self.local_log_start_offset)
         self._first_unstable: LogOffsetMetadata | None = None
         self._kind = parse_dir_name(local.name)[1]

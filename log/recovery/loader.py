@@ -58,7 +58,7 @@ from odradek.log.recovery.after_crash import batch_epochs, correct_epochs, resto
 from odradek.log.recovery.load_checks import LoadChecks, lacks_index
 from odradek.log.recovery.lost_ends import is_lost_end, unsynced_from
 from odradek.log.recovery.rebuild_marker import begin_rebuild, discard_rebuild, end_rebuild, is_rebuild_marker
-from odradek.log.recovery.unsynced import rewrite_unsynced
+from odradek.log.recovery.unsynced import keep_link, rewrite_unsynced
 from odradek.log.segments.collection import LogSegments
 from odradek.log.segments.file_records import FileRecords
 from odradek.log.segments.segment import LogSegment, SegmentOffsetOverflowError
@@ -134,7 +134,8 @@ def open_log(
     log = PartitionLog(local, log_start, epochs, checkpoint, loader.producers, stored_id)
     # One that a process left behind, which was killed before it flushed anything, may never have been synced. The
     # checkpoints of a clean stop have synced the names of all.
-    log.name_is_durable = not is_new and (options.clean or options.recovery_point > log_start)
+    if is_new or not (options.clean or options.recovery_point > log_start):
+        log.name_sync = local.log_dir.next_sync
     if not (options.clean or epochs.is_empty):
         epochs.is_durable = False  # the same holds for this file
     log.gap_offset, log.is_shortened = loader.gap_offset, loader.is_shortened and not is_new
@@ -143,6 +144,8 @@ def open_log(
     loader.checks.record(log)
     if not (loader.options.clean or is_deleting):
         rewrite_unsynced(log)
+    elif loader.has_link and not (is_deleting or loader.has_swapped):
+        keep_link(log)
     if log.link is None and loader.has_link:
         unlink_if_exists(os.path.join(directory, LINK_FILE))
     if log.start.passed and kind is DirectoryKind.CURRENT and env.records_starts:
@@ -181,7 +184,7 @@ class _Loader:
         self.cuts = LoadingCuts(directory, config, env, self.segments, epochs, self.producers, options.recovery_point)
         self.checks = LoadChecks(directory, config, env, self.segments, epochs)
         self.rebuilt_segment = False
-        self.is_shortened = self.has_link = False
+        self.is_shortened = self.has_link = self.has_swapped = False
         self.stored_start, self.start_epoch = read_recorded_start(directory)
         self._vouched_start = 0 if env.records_starts else options.log_start_offset
         self.gap_offset: int | None = None
@@ -312,6 +315,7 @@ class _Loader:
                     logger.info("%s: removing %s, which is replaced by a complete swap file", self.tp, name)
                     unlink_if_exists(self._in_dir(name))
         for name in swaps:
+            self.has_swapped = True
             if watched(os.path.exists, self._in_dir(name)):
                 watched(fs.replace, self._in_dir(name), self._in_dir(name.removesuffix(SWAP_SUFFIX)))
 

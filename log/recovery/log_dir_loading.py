@@ -175,8 +175,7 @@ def close_logs(logs: Sequence[PartitionLog], threads: int) -> bool:
 def _close_log(log: PartitionLog) -> bool:
     try:
         unflushed = log.local.segments.from_floor(log.recovery_point)
-        log.flush(force_active=True)
-        log.take_producer_snapshot()
+        log.flush_for_stop()
         log.close()
         for segment in unflushed:
             seal_segment(log, segment, is_last=True)

@@ -1,4 +1,4 @@
-"""Makes durable what a recovery has kept beyond a log's last successful sync.
+"""Gives a loaded log its link, and makes durable what a recovery has kept beyond the last successful sync.
 
 Linux marks the pages of a failed sync clean. A broker that restarts without a reboot then reads records which are not
 on the disk, and which no sync would write. So they are written again.
@@ -15,6 +15,28 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.segments.segment import LogSegment
 
 _CHUNK_BYTES = 1 << 20
+
+
+def keep_link(log: PartitionLog) -> None:
+    """Go on with the link that a clean stop has left, so that the first write need not sync the directory.
+
+    No loss of power can need that sync. The stop has synced the names of the link and of the active segment before it
+    wrote its marker, and other software removes the link. A segment that this start has made is dirty, so its log does
+    not keep the link. Raises `OSError`.
+    """
+    is_usable = log.config.syncs_by_default and log.parent_dir in log.env.journals
+    if is_usable and not log.active_segment.records.dirty and (link := read_link(log.directory)) is not None:
+        _put_link(log, link)
+        log.local.note_durable_names()
+
+
+def _put_link(log: PartitionLog, found: JournalLink | None, *, sync: bool = False) -> None:
+    """Have the link say that the whole log is synced, and that it has no term."""
+    log.link = JournalLink(log.log_end_offset)
+    if sync or found is None or found.is_open or found.synced_offset != log.log_end_offset:
+        write_link(log.directory, log.link, sync=sync)
+    if found is None:
+        log.local.note_new_name()
 
 
 def rewrite_unsynced(log: PartitionLog) -> None:
@@ -34,12 +56,7 @@ def rewrite_unsynced(log: PartitionLog) -> None:
         log.sync()
     local.synced = local.end
     if log.recovery_point < end and log.parent_dir in log.env.journals:  # the next crash may precede the next sync
-        log.link = JournalLink(end)
-        has_gap = log.gap_offset is not None  # it has been kept, so it must not pass for an unsynced end later
-        if link is None or link.is_open or link.synced_offset != end or has_gap:
-            write_link(log.directory, log.link, sync=has_gap)
-        if link is None:
-            local.note_new_name()
+        _put_link(log, link, sync=log.gap_offset is not None)  # a kept gap must not pass for an unsynced end later
 
 
 def _rewrite(segment: LogSegment, offset: int) -> None:

@@ -23,6 +23,7 @@ SHORT_FORMS = {
     "benchmarks.throughput.migration": ["--quick --only 'large batches, 10 '"],
     "benchmarks.failures.crash": ["--targets odradek --roles leader"],
     "benchmarks.footprint.fresh_clusters": ["--quick --group"],
+    "benchmarks.footprint.syncs": ["--partitions 50 --stop-partitions 30"],
     "benchmarks.failures.lost_machine": ["--faults killed --clients librdkafka"],
     "benchmarks.latency.ordinary": ["--quick --sides odradek --clients librdkafka"],
     "benchmarks.failures.many_partitions": ["--partitions 300 --busy 6 --events stops"],

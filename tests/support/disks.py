@@ -8,7 +8,7 @@ import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from tests.support.polling import eventually
@@ -119,6 +119,13 @@ def slow_syncs(path: Path, delay_ms: float, environment: dict[str, str]) -> None
     """Make each sync of a broker's next start take so much longer. `path` is a new file."""
     _preload("slow_syncs", path, environment)
     path.write_text(str(round(delay_ms * 1000)))
+
+
+def counted_syncs(path: Path, environment: dict[str, str]) -> Callable[[], int]:
+    """Count a broker's syncs from its next start on. `path` is a new file. The result tells their number so far."""
+    _preload("counted_syncs", path, environment)
+    path.touch()
+    return lambda: path.stat().st_size
 
 
 class BadSectors:

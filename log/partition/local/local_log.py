@@ -425,13 +425,16 @@ class LocalLog:
 
     # ---- flushing
 
-    def flush(self, offset: int) -> None:
-        """fsync every segment with data between the recovery point and `offset`. Raises `OSError`."""
+    def flush(self, offset: int, *, sync_name: bool = True) -> None:
+        """fsync every segment with data between the recovery point and `offset`. Raises `OSError`.
+
+        Without `sync_name`, the caller syncs the directory.
+        """
         with self._lock_of_flushes():
             new_name = False
             for segment in self.segments.between(self.recovery_point, offset):
                 new_name |= self._timed_flush(segment, segment.flush) and segment.base_offset >= self.recovery_point
-            if new_name:
+            if new_name and sync_name:
                 fsync_directory(self.directory)
 
     def sync(self, offset: int, since: int | None = None) -> None:
@@ -451,6 +454,10 @@ class LocalLog:
         """Have the next `sync` cover the directory, which has a new file."""
         with self._lock_of_flushes():
             self._named = None
+
+    def note_durable_names(self) -> None:
+        """Have `sync` leave the directory out until it has a new file. Only a loader may call this."""
+        self._named = self.segments.active
 
     def _lock_of_flushes(self) -> TracedLock:
         if self._flush_lock is None:

@@ -2,7 +2,9 @@
 
 import sys
 
+from odradek.log.directory.files import DirectoryFiles
 from odradek.log.journal import layout, link, writer
+from odradek.log.partition import durability
 from odradek.log.partition.journaling import LogJournaling
 from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.recovery import journal_replay, unsynced
@@ -96,6 +98,17 @@ def old_entries_count_as_live(patch):
 @mutation(Invariant.DURABILITY, "fail_sync", "fail_sync")
 def a_recovery_trusts_the_page_cache(patch):
     patch.setattr(unsynced, "pwrite_fully", lambda fd, data, position: None)
+
+
+@mutation(Invariant.DURABILITY, "write", "recreate", "write", "write")
+def one_sync_of_the_log_directory_serves_later_names(patch):
+    sync_names = DirectoryFiles.sync_names
+    patch.setattr(DirectoryFiles, "sync_names", lambda files, number: sync_names(files, 1))
+
+
+@mutation(Invariant.DURABILITY, "write", "roll", "stop", "write", "write")
+def a_clean_stop_syncs_no_names(patch):
+    skip(patch, durability, "fsync_directory", within="flush_for_stop")
 
 
 if __name__ == "__main__":

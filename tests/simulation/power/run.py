@@ -77,7 +77,7 @@ class Run:
         self.machine = Machine(self.root / "live")
         steps = [self.write] * 16 + [self.checkpoint] * 2 + [self.truncate] * 2
         steps += [self.empty, self.compact, self.delete_records, self.start_over, self.recreate, self.move]
-        steps += [self.restart, self.fail_sync, self.background]
+        steps += [self.restart, self.fail_sync, self.background, self.roll, self.stop]
         for step in [getattr(self, name) for name in script] or self.rng.choices(steps, k=STEPS):
             self.trace.append(step.__name__)
             self.counts[step.__name__] += 1
@@ -183,6 +183,14 @@ class Run:
     def background(self, _):
         self.machine.tick(1_000)
 
+    def roll(self, log):
+        """The flush that follows a roll is still to come."""
+        self._append(log)
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(log.env, "schedule_in", lambda *_: None)
+            log.roll()
+        self._append(log)
+
     def truncate(self, log):
         for _ in range(self.rng.choice((0, 3, 3))):  # so that the journal has records on both sides of the cut
             self._append(log)
@@ -231,11 +239,14 @@ class Run:
             append_unflushed(future, data)
         manager.moves.replace_current(tp)
 
-    def restart(self, _):
-        if self.rng.random() < 0.5:
+    def restart(self, _, is_clean=False):
+        if is_clean or self.rng.random() < 0.5:
             self.machine.manager.shutdown()
         self.machine.kill()
         self.machine = Machine(self.root / "live")
+
+    def stop(self, log):
+        self.restart(log, is_clean=True)
 
     def fail_sync(self, log):
         """The broker restarts without a reboot, finds the records in the page cache, and acknowledges their retry."""

@@ -55,8 +55,7 @@ class Harness:
 
     def stop(self, log: PartitionLog) -> None:
         """What the manager does with a log at a clean stop."""
-        log.flush(force_active=True)
-        log.take_producer_snapshot()
+        log.flush_for_stop()
         log.close()
 
     def tick(self, ms: int = 0) -> None:

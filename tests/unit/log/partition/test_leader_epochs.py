@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from odradek.log.deletion.cuts import cut_tail, start_over
+from odradek.log.directory import files
 from odradek.log.errors import StorageError
 from odradek.log.files import checkpoint
 from odradek.log.partition import durability, journaling
@@ -247,7 +248,7 @@ def test_the_name_of_a_new_directory_is_synced_once_and_first(
         synced.append(os.fspath(path))
         really(path)
 
-    for module in (checkpoint, local_log, durability, journaling):
+    for module in (checkpoint, local_log, durability, journaling, files):
         monkeypatch.setattr(module, "fsync_directory", noted)
     log = harness.open()
     assert synced == []
