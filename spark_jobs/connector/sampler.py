@@ -13,6 +13,7 @@ from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.spark_jobs.connector.offsets.planning import NO_END
 from odradek.spark_jobs.connector.offsets.sizes import Sample
 from odradek.spark_jobs.options.read import Partition
+from odradek.spark_jobs.records.batch_table import scan_batches
 from odradek.spark_jobs.records.decoder import CorruptBatchError, Decoder, next_offset_after
 from odradek.timer.clock import Clock
 
@@ -20,6 +21,8 @@ logger = logging.getLogger("spark_jobs.connector.sampler")
 
 _SETTINGS = FetchSettings(partition_bytes=32 * 1024, response_bytes=512 * 1024)
 _COLUMNS = ("offset", "key", "value", "headers")
+_SPARSE_BATCHES = 64
+"""This many batches without a record, as compaction leaves them, are typical of their neighbours. Fewer are not."""
 
 
 def fetch_samples(
@@ -58,7 +61,8 @@ def _sampled(
     except CorruptBatchError:
         return None, None
     if rows is None:
-        return None, (partition, [Sample(offset, following, 0)] if following > offset else [])
+        size = len(records) if len(scan_batches(records)) >= _SPARSE_BATCHES else 0
+        return None, (partition, [Sample(offset, following, size)] if following > offset else [])
     first, last = rows["offset"][0].as_py(), rows["offset"][-1].as_py()
     gap = [Sample(offset, first, 0)] if first > offset else []
     return None, (partition, [*gap, Sample(first, last + 1, rows.nbytes)])

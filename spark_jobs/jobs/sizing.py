@@ -27,6 +27,8 @@ SHORT_BYTES = 512 * 1024 * 1024
 # A batch of a table is cached and sorted, and a local master has Spark's default heap for all of it.
 _LOCAL_BATCH_OFFSETS = 250_000
 _BATCHES_IN_HEAP = 16
+# A task fetches and expands whole record batches, about a megabyte of them, however few of their records it needs.
+_LEAST_SHARE_BYTES = 4 * 1024 * 1024
 _CONNECT_CORES = 4  # assumed, since the server does not tell
 # Spark and Parquet count in rows, and assume small ones. A record can have megabytes, even after a million small ones.
 _FOR_LARGE_RECORDS = {
@@ -60,7 +62,11 @@ def fit_records(spark: Any) -> None:
 
 def fit_batches(spark: Any, options: ReadOptions) -> ReadOptions:
     """A table's options with a limit for a batch's bytes, and on a local master for its offsets. The user's stay."""
-    options = replace(options, max_bytes_per_trigger=options.max_bytes_per_trigger or _batch_bytes(spark))
+    options = replace(
+        options,
+        max_bytes_per_trigger=options.max_bytes_per_trigger or _batch_bytes(spark),
+        min_bytes_per_partition=options.min_bytes_per_partition or _LEAST_SHARE_BYTES,
+    )
     if options.max_offsets_per_trigger or not _is_local(spark):
         return options
     return replace(options, max_offsets_per_trigger=max(_LOCAL_BATCH_OFFSETS, options.min_offsets_per_trigger or 0))
@@ -71,9 +77,11 @@ def fit_stream(spark: Any, options: Mapping[str, str], *, is_repeating: bool) ->
     from odradek.spark_jobs.spark_versions import HAS_ADMISSION_CONTROL
 
     can_limit = HAS_ADMISSION_CONTROL or (is_repeating and not is_connect(spark))
-    if not can_limit or "maxbytespertrigger" in map(str.lower, options):
+    if not can_limit:
         return dict(options)
-    return {**options, "maxBytesPerTrigger": str(_batch_bytes(spark))}
+    defaults = {"maxBytesPerTrigger": _batch_bytes(spark), "odradek.min.bytes.per.partition": _LEAST_SHARE_BYTES}
+    given = set(map(str.lower, options))
+    return {**options, **{name: str(size) for name, size in defaults.items() if name.lower() not in given}}
 
 
 def _batch_bytes(spark: Any) -> int:

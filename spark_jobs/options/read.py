@@ -156,6 +156,7 @@ class ReadOptions:
     store: StoreOptions | None = None
     records_per_task: int | None = None
     max_bytes_per_trigger: int | None = None
+    min_bytes_per_partition: int | None = None
     ahead_of_copy: Ahead = Ahead.FAIL
     rollback_advice: str | None = None
     """Set by a job that has no checkpoint of the user's: how its output can lose the records that a copy lacks."""
@@ -209,6 +210,7 @@ class ReadOptions:
             store=store,
             records_per_task=_records_per_task(given),
             max_bytes_per_trigger=bounds.max_bytes,
+            min_bytes_per_partition=_byte_size(given, "odradek.min.bytes.per.partition"),
             ahead_of_copy=_ahead_of_copy(given),
         )
 

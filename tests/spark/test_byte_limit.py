@@ -3,9 +3,12 @@
 from confluent_kafka import Producer
 
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
-from odradek.spark_jobs.connector.offsets.sizes import Sample
+from odradek.spark_jobs.connector.offsets.planning import Range
+from odradek.spark_jobs.connector.offsets.sizes import ByteLimit, Sample
 from tests.spark.test_same_rows import source
 from tests.spark.topics import delete_records, make_topic
+from tests.support.polling import eventually
+from tests.support.transactions import transactional_producer
 from tests.unit.spark_jobs.made_up import read_options
 
 SIZE = 100_000
@@ -42,3 +45,16 @@ def test_samples_of_large_deleted_and_missing_records(three):
     assert {each: round(sample.density, -3) for each, (sample,) in found.items()} == {
         (topic, number): SIZE for number in range(1, 6)
     }
+
+
+def test_markers_before_and_after_large_records(cluster):
+    topic = make_topic(cluster, 1)
+    producer = transactional_producer(cluster.bootstrap, topic)
+    for _ in range(30):
+        producer.begin_transaction()
+        producer.produce(topic, bytes(SIZE))
+        producer.commit_transaction(60)
+    with ClusterMetadata(read_options(**{"kafka.bootstrap.servers": cluster.bootstrap})) as metadata:
+        eventually(lambda: metadata.log_ends([(topic, 0)]) == {(topic, 0): 60}, "the last marker")
+        (end,) = ByteLimit(10 * SIZE, metadata).ends([Range(topic, 0, 1, 60)], {}).values()
+    assert 4 <= len(range(2, end, 2)) <= 10

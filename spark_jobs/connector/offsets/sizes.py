@@ -2,11 +2,14 @@
 
 A sample has the uncompressed size of a few neighbouring records. The offsets between two samples are assumed to have
 records like the larger ones of the two. Such a hole is sampled again until an error in it would matter little.
+
+An empty sample, such as that of a transaction's marker, says nothing about its neighbours. One of them is sampled too.
 """
 
 from __future__ import annotations
 
 import bisect
+import itertools
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple, Protocol
@@ -52,10 +55,10 @@ class _Piece(NamedTuple):
 class _Log:
     """What is known of the sizes in one partition. Its samples are sorted, and do not overlap."""
 
-    def __init__(self) -> None:
+    def __init__(self, turn: int) -> None:
         self.samples: list[Sample] = []
-        self.served = 0
-        """The number of the last batch that had records of it."""
+        self.turn = turn
+        """Its place in the queue. It goes to the back when it gets a backlog, and after each of its shares."""
 
     def add(self, sample: Sample) -> None:
         at = bisect.bisect(self.samples, sample)
@@ -72,19 +75,41 @@ class _Log:
 
     def pieces(self, start: int, end: int) -> Iterator[_Piece]:
         """Yield the samples and holes that overlap these offsets. Only the first is cut, at its start."""
-        at, before = start, None
+        densities = [each.density for each in self.samples if each.size]
+        at, passed = start, 0
+
+        def hole(until: int) -> _Piece:
+            near = densities[max(passed - 1, 0) : passed + 1] or [USUAL_MAX_BYTES]
+            return _Piece(at, until, max(near), min(near))
+
         for each in self.samples:
             if at < min(each.start, end):
-                near = [each.density, each.density if before is None else before.density]
-                yield _Piece(at, each.start, max(near), min(near))
+                yield hole(each.start)
                 at = each.start
             if at < min(each.end, end):
                 yield _Piece(at, each.end, each.density)
                 at = each.end
-            before = each
+            passed += bool(each.size)
         if at < end:
-            density = USUAL_MAX_BYTES if before is None else before.density
-            yield _Piece(at, end, density, density)
+            yield hole(end)
+
+    def beside_empty(self, end: int) -> int | None:
+        """Return an offset to sample next to adjacent samples that are all empty, in a range with this end."""
+        runs: list[list[Sample]] = []
+        for each in self.samples:
+            if runs and runs[-1][-1].end == each.start:
+                runs[-1].append(each)
+            elif each.start < end:
+                runs.append([each])
+        for number, run in enumerate(runs):
+            if any(each.size for each in run):
+                continue
+            if run[-1].end < end:
+                return run[-1].end
+            # No fetch reads backwards, so the steps from the end double.
+            if number and (earlier := run[0].start - (1 << len(run) - 1)) >= runs[number - 1][-1].end:
+                return earlier
+        return None
 
     def size(self, start: int, end: int) -> float:
         return sum((min(each.end, end) - each.start) * each.density for each in self.pieces(start, end))
@@ -104,19 +129,23 @@ class _Log:
 
 
 class ByteLimit:
-    """Chooses the ends of one stream's batches. It keeps the samples of the offsets that are still unread."""
+    """Chooses the ends of one stream's batches. It keeps the samples of the offsets that are still unread.
 
-    def __init__(self, limit: int, source: SampleSource) -> None:
+    A partition gets its `least_share` of bytes, or at least a record. If that does not fit, it waits for its turn.
+    """
+
+    def __init__(self, limit: int, source: SampleSource, least_share: int = 0) -> None:
         self._limit = limit
+        self._least_share = min(least_share, limit)
         self._source = source
         self._logs: dict[tuple[Partition, bytes | None], _Log] = {}
-        self._batches = 0
+        self._turns = itertools.count()
 
     def ends(self, ranges: Sequence[Range], topic_ids: Mapping[str, bytes]) -> dict[Partition, int]:
         """Return where each of these ranges, none of them empty, ends in the next batch. It has at least one record."""
         keys = {each: ((each.topic, each.partition), topic_ids.get(each.topic)) for each in ranges}
-        self._logs = {key: self._logs.get(key) or _Log() for key in keys.values()}
-        logs = {each: self._logs[key] for each, key in keys.items()}
+        self._logs = {key: self._logs.get(key) or _Log(next(self._turns)) for key in keys.values()}
+        logs = dict(sorted(((each, self._logs[key]) for each, key in keys.items()), key=lambda pair: pair[1].turn))
         for each, log in logs.items():
             log.forget(each.start)
         readable = dict(logs)
@@ -125,14 +154,13 @@ class ByteLimit:
         ends = self._allotted(logs)
         pieces = min(max(_PIECES // max(1, len(logs)), _FEWEST_PIECES), _MOST_PIECES)
         for _ in range(_ROUNDS):
-            doubts = {each: self._doubtful(log, each.start, ends[each], pieces) for each, log in readable.items()}
+            doubts = {each: self._doubtful(log, each, ends[each], pieces) for each, log in readable.items()}
             if not (wanted := {each: offset for each, offset in doubts.items() if offset is not None}):
                 break
             self._sample(readable, wanted)
             ends = self._allotted(logs)
-        self._batches += 1
         for each, log in logs.items():
-            log.served = self._batches if ends[each] > each.start else log.served
+            log.turn = next(self._turns) if ends[each] > each.start else log.turn
         return {(each.topic, each.partition): end for each, end in ends.items()}
 
     def _sample(self, readable: dict[Range, _Log], wanted: Mapping[Range, int]) -> None:
@@ -147,12 +175,12 @@ class ByteLimit:
                 del readable[each]
 
     def _allotted(self, logs: Mapping[Range, _Log]) -> dict[Range, int]:
-        """Admit a record of each partition while they fit, the longest waiting first, and share the rest by backlog."""
+        """Admit the least shares that fit, in the order of the `logs`, and divide the rest by backlog."""
         ends, left = {each: each.start for each in logs}, float(self._limit)
         admitted: list[Range] = []
-        for each in sorted(logs, key=lambda each: logs[each].served):
-            end = logs[each].first_end(each.start, each.end)
-            size = logs[each].size(each.start, end)
+        for each, log in logs.items():
+            end = max(log.first_end(each.start, each.end), log.reach(each.start, each.end, self._least_share))
+            size = log.size(each.start, end)
             if size <= left or left == self._limit:
                 ends[each], left = end, left - size
                 admitted.append(each)
@@ -164,9 +192,11 @@ class ByteLimit:
             ends[each] = logs[each].reach(ends[each], each.end, max(left, 0) * backlog / total if backlog else 0)
         return ends
 
-    def _doubtful(self, log: _Log, start: int, end: int, pieces: int) -> int | None:
-        """Return the next offset to sample for a batch with this range, or None if its size is known well enough."""
-        most_bytes = self._limit / _MOST_PIECES
+    def _doubtful(self, log: _Log, backlog: Range, end: int, pieces: int) -> int | None:
+        """Return the next offset to sample for a batch with this end, or None if its size is known well enough."""
+        if (beside := log.beside_empty(backlog.end)) is not None:
+            return beside
+        start, most_bytes = backlog.start, self._limit / _MOST_PIECES
         most_offsets = max((end - start) / pieces, most_bytes / USUAL_MAX_BYTES, 1)
         for each in log.pieces(start, end):
             width = each.end - each.start

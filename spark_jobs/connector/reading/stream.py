@@ -74,7 +74,8 @@ class StreamPlanner:
         self._hint = PackingHint(options)
         self._watch = StreamWatch(metadata, clock)
         self._may_leave_topics = options.subscription.pattern is not None and not options.fail_on_deleted_topics
-        self._bytes = ByteLimit(options.max_bytes_per_trigger, metadata) if options.max_bytes_per_trigger else None
+        limit = options.max_bytes_per_trigger
+        self._bytes = ByteLimit(limit, metadata, options.min_bytes_per_partition or 0) if limit else None
         self._origins: dict[bytes, Origin | None] = {}
         self.last_known: dict[Partition, int] = {}
 

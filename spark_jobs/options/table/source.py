@@ -120,6 +120,13 @@ SOURCE = [
         "Maximum size of the uncompressed records in a micro-batch, such as `64m`. It is estimated from samples, and "
         "always admits one record. Before Spark 4.2, it needs `register` and a repeating trigger.",
     ),
+    ours(
+        "odradek.min.bytes.per.partition",
+        "S",
+        "one record",
+        "The least share of `maxBytesPerTrigger` that a partition gets, such as `4m`. Partitions then take turns, so a "
+        "watermark can drop the records of those that wait. The jobs `archive`, `mirror` and `table` set `4m`.",
+    ),
     same(
         "minOffsetsPerTrigger",
         "S",

@@ -59,7 +59,18 @@ def test_the_jobs_limit_the_bytes_of_a_batch(master, given, expected):
 
 def test_before_spark_4_2_only_a_repeating_query_gets_a_limit(monkeypatch):
     monkeypatch.setattr(spark_versions, "HAS_ADMISSION_CONTROL", False)
-    assert [len(fit_stream(session("local"), {}, is_repeating=each)) for each in (False, True)] == [0, 1]
+    assert [bool(fit_stream(session("local"), {}, is_repeating=each)) for each in (False, True)] == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("given", "expected"),
+    [({}, 2**22), ({"maxBytesPerTrigger": "1g"}, 2**22), ({"odradek.MIN.bytes.per.partition": "1"}, 1)],
+)
+def test_the_jobs_give_a_partition_a_least_share(given, expected):
+    spark, source = session("local"), {"kafka.bootstrap.servers": "127.0.0.1:1", "subscribe": "t", **given}
+    of_table = fit_batches(spark, ReadOptions.parse(source, streaming=True))
+    of_query = ReadOptions.parse(fit_stream(spark, source, is_repeating=True), streaming=True)
+    assert (of_table.min_bytes_per_partition, of_query.min_bytes_per_partition) == (expected, expected)
 
 
 @pytest.mark.parametrize(

@@ -41,14 +41,72 @@ LOGS = {
 }
 
 
-@pytest.mark.parametrize("logs", LOGS.values(), ids=LOGS)
-def test_batches_are_near_the_limit(logs):
+LEAST_SHARE = {"odradek.min.bytes.per.partition": str(4 * MB)}
+MARKER = 0
+TRANSACTIONS = {
+    "a record in each": [[MARKER, MB] * 1000 + [MARKER]],
+    "three records in each": [[MARKER, MB, MB, MB] * 400 + [MARKER]] * 2,
+    "several producers": [([MARKER] * 5 + [MB] * 5) * 200 + [MARKER] * 5],
+    "large after small": [[50, MARKER] * 100 + [MB, MARKER] * 1000],
+    "small after large": [[MARKER, MB] * 300 + [MARKER, 50] * 100_000 + [MARKER]],
+    "small": [[MARKER, 50] * 100_000 + [MARKER] * 20] * 3,
+}
+
+
+def cluster_of(logs):
     ends = {("t", number): len(log) for number, log in enumerate(logs)}
-    cluster = MadeUpCluster({}, ends, size_at=lambda partition, offset: logs[partition[1]][offset])
-    sizes = [sum(sum(logs[each.partition][each.start : each.end]) for each in batch) for batch in batches(cluster)]
+    return MadeUpCluster({}, ends, size_at=lambda partition, offset: logs[partition[1]][offset])
+
+
+def sizes_of(logs, found):
+    return [sum(sum(logs[each.partition][each.start : each.end]) for each in batch) for batch in found]
+
+
+@pytest.mark.parametrize("options", [{}, LEAST_SHARE], ids=["in step", "in turns"])
+@pytest.mark.parametrize("logs", LOGS.values(), ids=LOGS)
+def test_batches_are_near_the_limit(logs, options):
+    cluster = cluster_of(logs)
+    sizes = sizes_of(logs, batches(cluster, **options))
     assert max(sizes) <= 1.25 * LIMIT
     assert len(sizes) <= 2 + 1.5 * sum(sizes) / LIMIT
     assert cluster.sampled <= len(sizes) * (40 + 2 * len(logs))
+
+
+@pytest.mark.parametrize("logs", TRANSACTIONS.values(), ids=TRANSACTIONS)
+def test_a_marker_says_nothing_about_the_records_around_it(logs):
+    sizes = sizes_of(logs, batches(cluster_of(logs)))
+    assert max(sizes) <= 1.25 * LIMIT
+    assert len(sizes) <= 2 + 2.5 * sum(sizes) / LIMIT
+
+
+def test_many_partitions_take_turns_with_a_least_share():
+    found = batches(cluster_of([[1000] * 12_000] * 160), **LEAST_SHARE)
+    assert {each.size for batch in found for each in batch} == {4000}
+    assert [each.partition for batch in found for each in batch] == list(range(160)) * 3
+
+
+def test_without_a_least_share_all_partitions_advance_in_step():
+    """A watermark would otherwise drop the records of those that wait."""
+    found = batches(cluster_of([[1000] * 1200] * 160))
+    assert [{each.partition for each in batch} for batch in found] == [set(range(160))] * 3
+
+
+def test_a_least_share_above_the_limit_is_the_limit():
+    found = batches(MadeUpCluster({}, {A: 20, B: 20}), limit=1000, **LEAST_SHARE)
+    assert [[(each.partition, each.size) for each in batch] for batch in found] == [[(0, 10)], [(1, 10)]] * 2
+
+
+def test_partitions_that_catch_up_and_grow_again_starve_no_backlog():
+    backlog = ("t", 2)
+    cluster = MadeUpCluster({}, {A: 0, B: 0, backlog: 100})
+    stream, start = planner(cluster, maxBytesPerTrigger="100"), to_json(dict.fromkeys(cluster.ends, 0))
+    served = []
+    for growing in (A, B) * 6:
+        cluster.ends[growing] += 1
+        end = stream.latest_offset(start, None)
+        served += [each.partition for each in stream.ranges(start, end)]
+        start = end
+    assert all(2 in served[at : at + 3] for at in range(10)), served
 
 
 def test_a_record_above_the_limit_is_a_batch_and_the_partitions_take_turns():
