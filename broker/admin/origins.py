@@ -71,7 +71,9 @@ _REFUSALS: Final = {
 class OriginAdmin:
     """The origins in ZooKeeper. Its methods wait for ZooKeeper, and take valid topic names."""
 
-    def __init__(self, zk: ZkClient, partitions: Partitions, marks: dict[str, Mark], copies: set[str]) -> None:
+    def __init__(
+        self, zk: ZkClient, partitions: Partitions, marks: dict[str, Mark], copies: dict[str, tuple[int, ...] | None]
+    ) -> None:
         """Take `marks` and `copies` of the logs' environment, to keep them current."""
         self._zk = zk
         self._partitions = partitions
@@ -85,11 +87,14 @@ class OriginAdmin:
             return {}
         with self._applying:  # else what was read first could be applied last
             found = read_origin_znodes(self._zk, topics)
-            self._copies.update(found)
-            self._copies.difference_update(set(topics) - found.keys())
             for topic in topics:
-                if topic in found and not found[topic].origin.is_open:
-                    self._marks[topic] = found[topic].copy_id, found[topic].origin.is_closed
+                origin = found[topic].origin if topic in found else ORIGINAL
+                if origin.is_filling or origin.ends:
+                    self._copies[topic] = None if origin.is_filling else origin.new_starts or origin.ends
+                else:
+                    self._copies.pop(topic, None)
+                if not origin.is_open:
+                    self._marks[topic] = found[topic].copy_id, origin.is_closed
                 else:
                     self._marks.pop(topic, None)
         return {topic: each.origin for topic, each in found.items()}

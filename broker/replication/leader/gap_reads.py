@@ -7,7 +7,7 @@
 
 So a read goes on behind empty batches that would be alone, and a response to kafka-go's version of Fetch ends before
 a pair. At the end of the log, other clients need the last batch to reach that end, and only kafka-go goes without.
-Later versions of Fetch get the log as it is.
+Later versions of Fetch, and fetches beyond the copied offsets, get the log as it is.
 """
 
 from __future__ import annotations
@@ -28,13 +28,15 @@ _KAFKA_GO_VERSION, _KAFKAJS_VERSION = 10, 11
 _LEADING_BYTES: Final = 1024 * HEADER_SIZE
 
 
-def offset_behind_gaps(log: PartitionLog, result: LogReadResult, params: FetchParams, max_bytes: int) -> int | None:
+def offset_behind_gaps(
+    log: PartitionLog, offset: int, result: LogReadResult, params: FetchParams, max_bytes: int
+) -> int | None:
     """Return the offset to read in place of a result whose first batch is empty, or None if the result can be sent.
 
-    It may have been shortened for that.
+    It was read from `offset`, and may have been shortened for that.
     """
     may_fail = params.version <= _KAFKAJS_VERSION and params.replica_id == CONSUMER_REPLICA_ID
-    if not (may_fail and result.size and log.topic_partition.topic in log.env.copies):
+    if not (may_fail and result.size and _is_copied(log, offset)):
         return None
     is_kafka_go = params.version == _KAFKA_GO_VERSION
     is_doubtful = is_kafka_go or result.size >= max_bytes or not result.size % HEADER_SIZE
@@ -45,6 +47,12 @@ def offset_behind_gaps(log: PartitionLog, result: LogReadResult, params: FetchPa
     if is_kafka_go:
         _end_before_pair(result)
     return None
+
+
+def _is_copied(log: PartitionLog, offset: int) -> bool:
+    topic, number = log.topic_partition
+    ends = log.env.copies.get(topic, ())
+    return ends is None or (number < len(ends) and offset < ends[number])
 
 
 def _end_before_pair(result: LogReadResult) -> None:

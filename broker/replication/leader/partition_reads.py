@@ -118,9 +118,11 @@ def read_records(
             update_follower(
                 partition, follower, place, follower_start, fetch_time_ms, leader_end, params.replica_epoch, log, moved
             )
-    while log.env.copies and passes_gaps and (behind := offset_behind_gaps(log, result, params, max_bytes)) is not None:
+    while log.env.copies and passes_gaps:
+        if (behind := offset_behind_gaps(log, offset, result, params, max_bytes)) is None:
+            break
         result.release()
-        later = data._replace(fetch_offset=behind, last_fetched_epoch=-1)
+        offset, later = behind, data._replace(fetch_offset=behind, last_fetched_epoch=-1)
         result = read_records(partition, params, later, max_bytes, min_one_message, 0, False, None, defers, 0, False)
     return result
 

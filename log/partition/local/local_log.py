@@ -117,8 +117,9 @@ class LogEnvironment:
         may wait too."""
         self.marks: dict[str, Mark] = {}
         """The topics that are closed or being filled with a copy. Lock-free: single look-ups and changes."""
-        self.copies: set[str] = set()
-        """The topics that are or were filled, and may have gap batches. Lock-free in the same way."""
+        self.copies: dict[str, tuple[int, ...] | None] = {}
+        """The topics that were filled, with the offset below which each partition may have gap batches. None for one
+        that is still being filled. Lock-free in the same way."""
 
     def schedule_in(self, log_dir: str, name: str, work: Callable[[], None], delay_ms: int = 0) -> None:
         """Have background work done in a log directory. A slow one does not use up the scheduler's threads."""
