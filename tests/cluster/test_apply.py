@@ -45,6 +45,18 @@ def with_mutation_rate(site, folder, user, rate):
 
 
 class OnEveryBroker:
+    def test_odd_values_that_brokers_accept_are_risky_and_then_agree(self, root):
+        text = """
+            users:
+              odd: {acls: [{topic: odd, operations: read, host: ''}], quotas: {request_percentage: nan}}
+            """
+        assert [each[4] for each in root.changes(text)] == [True, True]
+        assert root.apply(text, "--force", "--allow-risky").code == 0
+        try:
+            eventually(lambda: not root.changes(text))
+        finally:
+            root.apply("users: {odd: {acls: [], quotas: {}}}", "--force", "--allow-risky")
+
     def test_a_second_run_finds_nothing_however_values_are_spelled(self, root):
         root.ensure("""
             topics:

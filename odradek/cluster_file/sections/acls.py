@@ -60,7 +60,11 @@ def compare_acls(
     guarded = _resources(present)
     for rule in sorted(wanted - present, key=lambda rule: (rule.permission != DENY, rule)):
         is_new = (rule.resource, rule.pattern) == ("topic", LITERAL) and rule.name in new_topics
-        if rule.permission == DENY:
+        if not rule.host:
+            risk = "its host is empty, so it matches no client; for any host, leave the key out"
+        elif not all(rule.principal.split(":", 1)):
+            risk = "its principal lacks a type or a name"
+        elif rule.permission == DENY:
             risk = "" if is_new else "a deny locks the principal out"
         elif rule.principal == EVERYBODY:
             risk = "it lets in every user"
@@ -70,9 +74,9 @@ def compare_acls(
             risk = "the principal can grant itself any right"
         else:
             risk = "" if is_new or _is_guarded(rule, guarded) else _FIRST
-        if not _is_address(rule.host):
+        if rule.host and not _is_address(rule.host):
             findings.notes.append(f"the host {rule.host} of an ACL is no IP address, so no client will match it")
-        elif "/" not in rule.host and (in_full := java_host(rule.host)) != rule.host:
+        elif rule.host and "/" not in rule.host and (in_full := java_host(rule.host)) != rule.host:
             findings.notes.append(f"no client will match the host {rule.host} of an ACL; write {in_full}")
         yield AclAddition(Phase.NEW_ACLS, (acl_drift(rule, None, "", risk),), rule)
     if not site.adds_only:

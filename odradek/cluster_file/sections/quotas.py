@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Self
 
-from odradek.client.admin.quotas import QuotaEntity, alter_quotas, list_quotas, quota_text
+from odradek.client.admin.quotas import DEFAULT_ENTITY, QuotaEntity, alter_quotas, list_quotas, quota_text
 from odradek.cluster_file.edits import Drift, Edit, Findings, Phase, Site, ValidatedEdit, changed_keys
 from odradek.cluster_file.model import Declaration
 
@@ -33,10 +34,23 @@ def compare_quotas(site: Site, declaration: Declaration, findings: Findings) -> 
 
 
 def _edit(site: Site, entity: QuotaEntity, present: dict[str, float], wanted: dict[str, float]) -> QuotaEdit | None:
-    values = changed_keys(present, wanted, lambda key: present[key] == wanted[key], adds_only=site.adds_only)
+    def is_same(key: str) -> bool:
+        return quota_text(present[key]) == quota_text(wanted[key])  # as numbers, no nan equals another
+
+    values = changed_keys(present, wanted, is_same, adds_only=site.adds_only)
     drifts = []
     for key, value in values.items():
         before, after = (None if each is None else quota_text(each) for each in (present.get(key), value))
-        risk = "a quota of 0 or less locks clients out" if value is not None and value <= 0 else ""
+        risk = "" if value is None else _risk(entity, value, is_new=not present)
         drifts.append(Drift("quota", str(entity), key, before, after, risk))
     return QuotaEdit(Phase.QUOTAS, tuple(drifts), entity, values) if values else None
+
+
+def _risk(entity: QuotaEntity, value: float, *, is_new: bool) -> str:
+    """Brokers accept these values, so an export can have them. In other files, they come from unset variables."""
+    if value <= 0:
+        return "a quota of 0 or less locks clients out"
+    if not math.isfinite(value):
+        return "it is no finite number, so it limits nothing"
+    empty = [kind for kind, name in entity.parts.items() if not name]
+    return f"the {empty[0]} is empty, which is not the same as {DEFAULT_ENTITY}" if empty and is_new else ""
