@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
 from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, alter_configs, describe_configs
+from odradek.client.admin.origins import is_odradek
 from odradek.cluster_file.translation import CONTENT_DEFAULTS, translated
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -91,7 +92,17 @@ class Extent(NamedTuple):
 
 
 def read_settings(client: ClusterClient, topics: Iterable[str]) -> tuple[dict[str, TopicSettings], dict[str, ApiError]]:
-    """Return the settings of the topics, and the errors of those that the brokers refuse. Raises OSError."""
+    """Return the settings of the topics, and the errors of those that the brokers refuse. Raises OSError.
+
+    Those of another broker than Odradek are translated.
+    """
+    found, refused = _described(client, topics)
+    if found and not is_odradek(client):
+        found = {name: each.translated() for name, each in found.items()}
+    return found, refused
+
+
+def _described(client: ClusterClient, topics: Iterable[str]) -> tuple[dict[str, TopicSettings], dict[str, ApiError]]:
     found, refused = {}, {}
     names = sorted(topics)
     parts = (names[first : first + _TOPICS_PER_REQUEST] for first in range(0, len(names), _TOPICS_PER_REQUEST))
@@ -105,8 +116,8 @@ def read_settings(client: ClusterClient, topics: Iterable[str]) -> tuple[dict[st
 
 
 def settings_of(client: ClusterClient, topic: str) -> TopicSettings:
-    """Return the settings of one topic. Raises ApiError and OSError."""
-    found, refused = read_settings(client, [topic])
+    """Return the settings of a copy as its brokers spell them, to tell what must be set. Raises ApiError, OSError."""
+    found, refused = _described(client, [topic])
     if refused:
         raise refused[topic]
     return found[topic]

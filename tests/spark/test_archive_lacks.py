@@ -4,17 +4,25 @@ import pytest
 from confluent_kafka import Producer
 
 import odradek
+from odradek.client.admin import origins
+from odradek.client.admin.acls import DENY, PREFIXED, AclRule, create_acls
 from odradek.copying import settings
+from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.schemas.framing import frame_head
 from odradek.schemas.registry.admin import RegistryAdmin
+from odradek.spark_jobs.driver.session import Files
 from odradek.spark_jobs.jobs import archive, mirror, restore
 from odradek.spark_jobs.jobs.backup import restored_topics
+from odradek.spark_jobs.jobs.backup.tombstones import read_checks
 from tests.spark.tables import Record, committed_records, send
 from tests.spark.test_archive_restore import invoke
 from tests.spark.test_mirror import commit, committed, topic_config
 from tests.spark.topics import fill, make_topic, reader
+from tests.support.cluster import CLOCK
 from tests.support.polling import eventually
+from tests.support.secured import SETTINGS
+from tests.support.transactions import transactional_producer
 
 NUMBER, TEXT, FLAG, OTHER = ({"schema": f'"{each}"'} for each in ("long", "string", "boolean", "bytes"))
 
@@ -138,6 +146,49 @@ def test_a_tombstone_that_was_cleaned_between_two_runs(spark, small, tmp_path, j
         assert lack.startswith(f"the tombstones of 1 key of topic {topic}")
     if job is archive:
         assert f"warning: the archive lacks {lack}" in invoke(restore, small, tmp_path, "--to", "prices-again")[1]
+
+
+def test_a_mirror_that_may_not_read_its_target_says_so_once(spark, tmp_path):
+    config = {"authorizer.class.name": SETTINGS["authorizer.class.name"], "allow.everyone.if.no.acl.found": "true"}
+    with odradek.Cluster(config=config) as guarded:
+        guarded.bootstrap = guarded.bootstrap_servers
+        rules = [AclRule("User:ANONYMOUS", "topic", "copy.closed", "all", PREFIXED)]
+        with ClusterClient(guarded.bootstrap, "test", CLOCK) as client:
+            create_acls(client, [*rules, rules[0]._replace(operation="read", permission=DENY)])
+        topics = ["closed-1", "closed-2", "open"]
+        producer = transactional_producer(guarded.bootstrap, "gaps")
+        for topic in topics:
+            guarded.create_topic(topic, config={"cleanup.policy": "compact", "delete.retention.ms": "0"})
+            for _ in range(2):
+                producer.begin_transaction()
+                producer.produce(topic, b"1", b"a")
+                producer.commit_transaction(60)
+        del producer
+        copy = ["--state", tmp_path, "--to", guarded.bootstrap, "--prefix", "copy.", "--topics", ",".join(topics)]
+        result, said = invoke(mirror, guarded, *copy)
+    (lack,) = result["lacks"]
+    assert lack.startswith("a check of topics closed-1, closed-2 for tombstones")
+    assert (result["records"], said.count("needs Read on")) == (6, 1)
+    assert list(read_checks(Files(spark, str(tmp_path)))["open"].ends) == [4]
+
+
+@pytest.mark.parametrize("is_odradek", [False, True])
+def test_the_settings_of_another_broker_are_taken_by_their_meaning(spark, cluster, tmp_path, monkeypatch, is_odradek):
+    """Elsewhere, this `flush.messages` spells out the default. On Odradek, it turns the syncs off."""
+    topic = make_topic(cluster, 1, **{"flush.messages": str(2**63 - 1), "segment.ms": "7777777"})
+    fill(cluster, topic, 1, 1)
+    with monkeypatch.context() as patch:
+        if not is_odradek:
+            patch.setattr(origins, "_ask", lambda *_: None)
+        invoke(archive, cluster, tmp_path / "archive", "--topics", topic)
+        copy = ["--state", tmp_path / "state", "--to", cluster.bootstrap, "--prefix", "copy."]
+        invoke(mirror, cluster, *copy, "--topics", topic)
+    cluster.delete_topic(topic)
+    invoke(restore, cluster, tmp_path / "archive")
+    with cluster.client() as client:
+        for name in (topic, f"copy.{topic}"):
+            eventually(lambda name=name: "segment.ms" in settings.settings_of(client, name).own, "the settings")
+            assert ("flush.messages" in settings.settings_of(client, name).own) == is_odradek
 
 
 def test_the_lives_of_a_recreated_topic_are_restored_in_turn(spark, cluster, tmp_path, monkeypatch):

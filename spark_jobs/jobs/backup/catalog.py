@@ -49,6 +49,8 @@ class Topic:
     commits: list[Commit]
     inherited: dict[str, str] = field(default_factory=dict)
     """The brokers' defaults that were in effect. Release 0.12 kept the changed ones among the `settings`."""
+    is_translated: bool = False
+    """Whether the settings are in Odradek's terms. Up to release 0.13, they have the source's own spelling."""
 
 
 Catalog = dict[str, Topic]
@@ -103,7 +105,8 @@ def surveyed(
             lacks.append(f"the current settings of topic {name}: {refused[name].code.name}")
         own, inherited = settings.get(name, (last.settings, last.inherited))
         unread = [each for each in last.commits if each.owner not in groups]
-        new[name] = Topic(topic_id, cluster_id, partitions, own, sorted(unread + commits.get(name, [])), inherited)
+        kept, is_translated = sorted(unread + commits.get(name, [])), name in settings or last.is_translated
+        new[name] = Topic(topic_id, cluster_id, partitions, own, kept, inherited, is_translated)
     if any(_committed(old[name]) - _committed(each) for name, each in new.items() if name in old):
         pause(clock, _DELETION_MS)
     after = _existing(cluster, options)

@@ -70,6 +70,7 @@ class Keeper:
             self._tombstones.check(settings, position.offsets)
         except (*FAILURES, SubscriptionError) as error:
             lacks.append(f"a check for tombstones that were cleaned before they were archived: {error}")
+        lacks += self._tombstones.failures("archived").values()
         lacks += missed_tombstones(read_checks(self._files), catalog)
         self._seen_topics |= topics
         for topic in sorted(filter(self._options.subscription.matches, self._seen_topics - topics)):

@@ -114,4 +114,5 @@ def restored_settings(archived: Topic) -> TopicSettings:
     own = dict(archived.settings or {})
     if own.get(RETENTION_BYTES) == _UNFINISHED:
         own[RETENTION_BYTES] = UNLIMITED
-    return TopicSettings(own, dict(archived.inherited.items() - {KAFKAS_WEEK}))
+    settings = TopicSettings(own, dict(archived.inherited.items() - {KAFKAS_WEEK}))
+    return settings if archived.is_translated else settings.translated()

@@ -1,7 +1,8 @@
 """Finds the keys whose tombstones were cleaned before an archive or a mirror read them. The copy keeps those keys.
 
 A tombstone stays for `delete.retention.ms`, and leaves a gap in the offsets. Only if the job has taken longer than that
-and has met a gap does it compare the copy's keys with the topic's, which reads the whole topic.
+and has met a gap does it compare the copy's keys with the topic's, which reads the whole topic. Whether that
+succeeds or fails, a run then leaves the topic alone for a while.
 """
 
 from __future__ import annotations
@@ -9,8 +10,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NamedTuple, Protocol
 
+from odradek.cluster_file.translation import translated
+from odradek.copying.groups import FAILURES
 from odradek.copying.settings import POLICY, TOMBSTONE_MS
-from odradek.reporting.plurals import counted
+from odradek.reporting.plurals import counted, first_few
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.connector.offsets.planning import Offsets
 from odradek.spark_jobs.connector.offsets.resolve import earliest, latest
@@ -29,6 +32,7 @@ IN_AN_ARCHIVE = (
 )
 # Of `delete.retention.ms`. A check that is not noted only makes the next one come earlier.
 _NOTED_AFTER = 0.1
+_REST_MS = 600_000
 
 
 class Checked(NamedTuple):
@@ -43,7 +47,7 @@ class Copy(Protocol):
     """What a job has copied."""
 
     def records(self, topic: str) -> Any:
-        """Return the records of a topic, with offsets that have the source's order."""
+        """Return the records of a topic, with offsets that have the source's order. Raises ApiError and OSError."""
 
     def offset_of(self, partition: Partition, offset: int) -> int:
         """Return the offset in `records` before which all records precede this offset of the source."""
@@ -95,14 +99,29 @@ class TombstoneWatch:
         self._files, self._source, self._copy, self._clock = files, source, copy, clock
         self._options = ReadOptions.parse(source, streaming=True)
         self._awaited: dict[str, Checked] = {}
+        self._resting_until_ms: dict[str, int] = {}
+        self._reasons: dict[str, str] = {}
+        """Why the last comparison of each of these topics has failed."""
+
+    def failures(self, copied: str) -> dict[str, str]:
+        """Return the checks that the copy lacks, by their reasons. `copied` is a word such as "mirrored"."""
+        topics: dict[str, list[str]] = {}
+        for topic, reason in sorted(self._reasons.items()):
+            topics.setdefault(reason, []).append(topic)
+        return {
+            reason: f"a check of {'topics' if names[1:] else 'topic'} {first_few(names)} for tombstones that were "
+            f"cleaned before they were {copied}: {reason}"
+            for reason, names in topics.items()
+        }
 
     def check(self, settings: Mapping[str, Mapping[str, str]], reached: Offsets) -> None:
         """Note what the copy lacks before the offsets that it has `reached`, given the settings of its topics.
 
-        Raises ApiError and OSError.
+        Raises ApiError and OSError, but the failure of one topic's comparison goes to `failures`.
         """
         compacted = {name: each for name, each in settings.items() if "compact" in each.get(POLICY, "")}
-        periods = {name: int(each.get(TOMBSTONE_MS, 0)) for name, each in compacted.items()}
+        periods = {name: int(translated(each).get(TOMBSTONE_MS, 0)) for name, each in compacted.items()}
+        self._reasons = {topic: reason for topic, reason in self._reasons.items() if topic in periods}
         if not periods:
             return
         old = read_checks(self._files)
@@ -113,7 +132,9 @@ class TombstoneWatch:
                 if not any(name == topic for name, _ in reached):
                     new.setdefault(topic, Checked(current.at_ms, []))
                 elif all(reached.get((topic, number), 0) >= end for number, end in enumerate(awaited.ends)):
-                    new[topic] = self._checked(cluster, topic, old.get(topic, Checked(0, [])), awaited, periods[topic])
+                    if found := self._checked(cluster, topic, old.get(topic, Checked(0, [])), awaited, periods[topic]):
+                        new[topic] = found
+                        self._reasons.pop(topic, None)
                     self._awaited[topic] = current
         if new != old:
             Notes(self._files, NOTES).write(new)
@@ -128,15 +149,26 @@ class TombstoneWatch:
 
     def _checked(
         self, cluster: ClusterMetadata, topic: str, last: Checked, awaited: Checked, period_ms: int
-    ) -> Checked:
-        """Return the check that is to be noted, now that the copy has the records before the `awaited` ends."""
+    ) -> Checked | None:
+        """Return the check that is to be noted, if any, now that the copy has the records before the `awaited` ends."""
+        from pyspark.errors import PySparkException
+
         elapsed_ms = self._clock.wall_ms() - last.at_ms
         if elapsed_ms < period_ms * _NOTED_AFTER:
-            return last
-        is_safe = elapsed_ms < period_ms or last.ends == awaited.ends
-        if is_safe or not self._copy.has_gap(topic, last.ends, awaited.ends):
+            return None
+        if elapsed_ms < period_ms or last.ends == awaited.ends:
             return awaited._replace(keys=last.keys)
-        return awaited._replace(keys=self._revived_keys(cluster, topic, len(awaited.ends)))
+        if topic in self._resting_until_ms and self._clock.monotonic_ms() < self._resting_until_ms[topic]:
+            return None
+        try:
+            if not self._copy.has_gap(topic, last.ends, awaited.ends):
+                return awaited._replace(keys=last.keys)
+            return awaited._replace(keys=self._revived_keys(cluster, topic, len(awaited.ends)))
+        except (*FAILURES, PySparkException) as error:
+            self._reasons[topic] = str(error).strip().rpartition("\n")[2]  # Spark puts a worker's traceback before it
+            return None
+        finally:
+            self._resting_until_ms[topic] = self._clock.monotonic_ms() + _REST_MS
 
     def _revived_keys(self, cluster: ClusterMetadata, topic: str, partitions: int) -> int:
         """Count the keys that end with a value in the copy, and that compaction has removed from the topic."""
