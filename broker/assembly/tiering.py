@@ -31,6 +31,7 @@ from odradek.log.remote.store.opening import SETTING, open_store
 from odradek.log.remote.store.probe import UnsuitableStore
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.config_providers import is_provider_key, resolve
+from odradek.reporting.plurals import first_few
 from odradek.timer.executor import ThreadExecutor
 from odradek.timer.scheduler import Scheduler
 
@@ -138,8 +139,7 @@ def start_remote_tasks(context: BrokerContext, tiering: Tiering, started: Starte
         return cache.partition_count(topic) or 1, replicas.log_manager.topic_overrides(topic)
 
     def problem() -> str | None:
-        found = list(filter(None, [*tasks.problems(), deleted.retries.problem]))
-        return f"{found[0]} (and {len(found) - 1} more)" if len(found) > 1 else next(iter(found), None)
+        return first_few(filter(None, [*tasks.problems(), deleted.retries.problem]), 1, "; ") or None
 
     def may_remove_topics() -> bool:
         return context.is_controller and twins.is_sole()

@@ -15,6 +15,7 @@ from odradek.network.protocol.machine_tags import StoppingBroker, StoppingBroker
 from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest
 from odradek.network.protocol.replica_tags import tags_of
 from odradek.network.socket_wrappers import ConnectionFailed, SocketWrapper
+from odradek.reporting.plurals import first_few
 from odradek.timer.clock import Clock, pause
 from odradek.timer.worker import Worker
 
@@ -110,5 +111,5 @@ def _attempt(
         return None
     remaining = [f"{entry.topic_name}-{entry.partition_index}" for entry in response.remaining_partitions]
     if remaining:
-        logger.info("this broker still leads %d partitions: %s", len(remaining), ", ".join(remaining[:10]))
+        logger.info("this broker still leads %d partitions: %s", len(remaining), first_few(remaining))
     return not remaining

@@ -9,6 +9,7 @@ from typing import Any
 from odradek.broker.config.keys.definition import ConfigError, ForbiddenConfigError, invalid
 from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.reporting.plurals import first_few
 
 logger = logging.getLogger("broker.config.tiering")
 
@@ -84,7 +85,7 @@ def refuse_start(tiered_topics: Iterable[str]) -> None:
     if topics := sorted(tiered_topics):
         raise ConfigError(
             "You have to delete all topics with the property remote.storage.enable=true before disabling tiered "
-            f"storage cluster-wide: {', '.join(topics[:10])}{', ...' if len(topics) > 10 else ''}. "
+            f"storage cluster-wide: {first_few(topics)}. "
             f"To keep them, set {SWITCH}=true and {STORE}"
         )
 

@@ -7,7 +7,6 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
-from itertools import islice
 from typing import Final, Protocol
 
 from odradek.controller.elections.eligibility import Ballot, Verdict, barred_of, with_eligibility
@@ -23,6 +22,7 @@ from odradek.controller.zk.znodes.payloads import NO_LEADER, Eligibility, Partit
 from odradek.controller.zk.znodes.registrations import LogEnd, Registration
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.replica_tags import Doubt, Report
+from odradek.reporting.plurals import first_few
 from odradek.timer.lasting import Lasting
 
 logger = logging.getLogger("controller.elections.ballots")
@@ -240,6 +240,5 @@ class Absences:
 
 def _log(level: int, failed: Mapping[TopicPartition, str]) -> None:
     if failed:
-        reasons = [f"{each}: {reason}" for each, reason in islice(failed.items(), _NAMED)]
-        more = f"; and {len(failed) - _NAMED} more" if len(failed) > _NAMED else ""
-        logger.log(level, "No leader was elected for %s%s", "; ".join(reasons), more)
+        reasons = (f"{each}: {reason}" for each, reason in failed.items())
+        logger.log(level, "No leader was elected for %s", first_few(reasons, _NAMED, "; "))

@@ -13,6 +13,7 @@ from odradek.controller.events.manager import ControllerState
 from odradek.controller.events.reply import Reply
 from odradek.controller.events.series import Series
 from odradek.log.topic_partition import TopicPartition
+from odradek.reporting.plurals import first_few
 
 logger = logging.getLogger("controller.partitions.preferred")
 
@@ -115,5 +116,5 @@ class Rebalance(_Preferred):
             "%d partitions were not drained%s, so they keep their leaders until the next check: %s",
             len(partitions),
             " in several checks" if lasts else "",
-            ", ".join(map(str, partitions[:_NAMED])),
+            first_few(partitions, _NAMED),
         )

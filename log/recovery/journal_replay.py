@@ -41,7 +41,7 @@ from odradek.log.segments.file_records import parse_batch
 from odradek.platform.disk import full_sync, watched
 from odradek.platform.files import fs
 from odradek.platform.traced_lock import TracedLock
-from odradek.reporting.plurals import counted
+from odradek.reporting.plurals import counted, first_few
 
 logger = logging.getLogger("log.recovery.journal_replay")
 
@@ -298,5 +298,5 @@ def _set_aside(log_dir: str) -> str:
 
 
 def _names(directories: Sequence[str]) -> str:
-    names = ", ".join(map(os.path.basename, directories[:_NAMED])) + (", ..." if len(directories) > _NAMED else "")
+    names = first_few(map(os.path.basename, directories), _NAMED)
     return counted(len(directories), "log") + (f" ({names})" if names else "")

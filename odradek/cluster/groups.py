@@ -21,7 +21,7 @@ from odradek.cluster.waiting import blocks_a_loop, is_abandoned
 from odradek.errors import ClusterError, ClusterTimeoutError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError
-from odradek.reporting.plurals import counted
+from odradek.reporting.plurals import counted, first_few
 from odradek.timer.clock import pause
 
 _LOOK_MS = (2, 20)
@@ -103,13 +103,11 @@ class GroupWatch(TimedCall):
             behind = self._with_records(positions, stable)
             if not behind:
                 return None if stable == ends else f"topic {topic} has an open transaction"
-            states = [
-                f"{each} has {offsets.get(each, 'nothing')} committed and ends at {ends[each]}"
-                for each in behind[:_MAX_LISTED]
-            ]
-            more = [f"and {len(behind) - _MAX_LISTED} more"] if behind[_MAX_LISTED:] else []
+            states = (
+                f"{each} has {offsets.get(each, 'nothing')} committed and ends at {ends[each]}" for each in behind
+            )
             members = f"it has {counted(len(found.members), 'member')}" if found.members else _without_members(found)
-            return f"{', '.join(states + more)}; {members}"
+            return f"{first_few(states, _MAX_LISTED)}; {members}"
 
         self._wait(obstacle)
 

@@ -22,6 +22,7 @@ from odradek.cluster_file.sections.topics import TopicCreation, compare_topics, 
 from odradek.cluster_file.sections.users import compare_users
 from odradek.network.protocol.errors import ApiError
 from odradek.network.socket_wrappers import AuthenticationFailed
+from odradek.reporting.plurals import first_few
 from odradek.timer.clock import pause
 from odradek.timer.polling import wait_until
 
@@ -224,5 +225,4 @@ def _lag(site: Site, changed: Declaration, to_do: set[tuple[str, str, str]], cre
 def _listed(outcome: str, problems: list[str]) -> str:
     if len(problems) == 1:
         return f"{outcome}: {problems[0]}"
-    more = [f"and {len(problems) - _SHOWN_PROBLEMS} more"] if len(problems) > _SHOWN_PROBLEMS else []
-    return "\n  ".join([f"{outcome}:", *problems[:_SHOWN_PROBLEMS], *more])
+    return f"{outcome}:\n  " + first_few(problems, _SHOWN_PROBLEMS, "\n  ")

@@ -35,7 +35,7 @@ from odradek.log.recovery.last_run import (
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.replica_tags import Doubt, History
 from odradek.platform.traced_lock import TracedLock
-from odradek.reporting.plurals import counted
+from odradek.reporting.plurals import counted, first_few
 
 logger = logging.getLogger("broker.replication.health.doubts")
 
@@ -231,7 +231,7 @@ def _is_replicated(snapshot: MetadataSnapshot, tp: TopicPartition) -> bool:
 def _log_doubts(doubts: Mapping[TopicPartition, Doubt]) -> None:
     until = "each leads only after it has caught up, or has been compared with the other replicas"
     if lost := sorted(tp for tp, doubt in doubts.items() if doubt is Doubt.LOST):
-        names = ", ".join(map(str, lost[:_NAMED])) + (", ..." if len(lost) > _NAMED else "")
+        names = first_few(lost, _NAMED)
         logger.warning("%s missing or incomplete (%s); %s", counted(len(lost), "log"), names, until)
     if unsure := sum(doubt is Doubt.UNSURE for doubt in doubts.values()):
         logger.info("%s not known to be as at a clean stop; %s", counted(unsure, "log"), until)

@@ -12,6 +12,7 @@ from typing import Final
 from odradek.broker.replication.follower.fetcher import FailedPartitions
 from odradek.broker.replication.partitions import Partitions
 from odradek.log.topic_partition import TopicPartition
+from odradek.reporting.plurals import first_few
 from odradek.timer.clock import Clock
 from odradek.timer.lasting import Lasting
 
@@ -38,5 +39,5 @@ class MissedNews:
         if lasting := [str(partition) for partition, _, _ in self._waits.new_among(waiting)]:
             logger.warning(
                 "%d partitions have waited over %d s for the controller, and neither fetch nor change their ISR: %s",
-                len(lasting), _PATIENCE_MS // 1000, ", ".join(lasting[:_NAMED]),
+                len(lasting), _PATIENCE_MS // 1000, first_few(lasting, _NAMED),
             )  # fmt: skip

@@ -18,7 +18,7 @@ from odradek.log.config import LogConfig
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
 from odradek.network.protocol.replica_tags import Doubt, Guidance, carried
-from odradek.reporting.plurals import counted
+from odradek.reporting.plurals import counted, first_few
 
 logger = logging.getLogger("broker.replication.health.only_copies")
 
@@ -66,7 +66,7 @@ def announce(missing: Sequence[TopicPartition]) -> None:
             "restart this broker. If the records are lost for good, `odradek log give-up --missing` starts all such "
             "partitions with what other replicas have, or empty",
             counted(len(missing), "partition"),
-            ", ".join(map(str, missing[:_NAMED])) + (", ..." if len(missing) > _NAMED else ""),
+            first_few(missing, _NAMED),
         )
 
 

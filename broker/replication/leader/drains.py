@@ -26,6 +26,7 @@ from odradek.controller.events.drains import DRAIN_MS, EXPECT_MS, PATIENCE_MS
 from odradek.log.directory.admission import GO, Use
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.replica_tags import Drained, DrainOutcome, PlannedChange, PlannedChanges
+from odradek.reporting.plurals import first_few
 from odradek.timer.clock import Clock
 from odradek.timer.timer import CallTask
 
@@ -223,5 +224,4 @@ class Drains:
 
 def _warn(text: str, pauses: list[Pause]) -> None:
     if pauses:
-        names = ", ".join(str(each.partition.topic_partition) for each in pauses[:_NAMED])
-        logger.warning("%s%s: %s", names, f" and {len(pauses) - _NAMED} more" if len(pauses) > _NAMED else "", text)
+        logger.warning("%s: %s", first_few((each.partition.topic_partition for each in pauses), _NAMED), text)

@@ -35,7 +35,7 @@ from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsR
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.protocol.replica_tags import MARK, History, OutsideReplica
 from odradek.network.socket_wrappers import ConnectionFailed
-from odradek.reporting.plurals import counted
+from odradek.reporting.plurals import counted, first_few
 
 _TIMEOUT_MS = 5_000
 # Topics of one DescribeConfigs, partitions of one ListOffsets: so that no request gets too large.
@@ -438,9 +438,7 @@ def _outside_by_remedy(picture: Picture) -> dict[str, list[str]]:
 
 
 def listing(text: str, about: Iterable[object]) -> str:
-    named = list(map(str, about))
-    more = f" and {len(named) - _NAMED} more" if len(named) > _NAMED else ""
-    return f"{text}: {', '.join(named[:_NAMED])}{more}" if named else text
+    return f"{text}: {named}" if (named := first_few(about, _NAMED)) else text
 
 
 def _skew(picture: Picture) -> int:

@@ -16,6 +16,7 @@ from odradek.network.protocol.messages.describe_producers import (
     TopicRequest,
 )
 from odradek.network.protocol.messages.list_transactions import ListTransactionsRequest
+from odradek.reporting.plurals import first_few
 
 ONGOING = "Ongoing"
 LASTING_MS = 5_000
@@ -77,5 +78,4 @@ def describe_producers(client: ClusterClient, partition: TopicPartition) -> Part
 
 def _places(offsets: Mapping[_Partition, int]) -> str:
     places = [f"{topic}-{number} at offset {offset}" for (topic, number), offset in sorted(offsets.items())]
-    more = f" and {len(places) - _NAMED_PARTITIONS} more" if len(places) > _NAMED_PARTITIONS else ""
-    return ", ".join(places[:_NAMED_PARTITIONS]) + more
+    return first_few(places, _NAMED_PARTITIONS)

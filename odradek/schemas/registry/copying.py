@@ -10,6 +10,7 @@ import graphlib
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field, replace
 
+from odradek.reporting.plurals import first_few
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry.admin import UNSUPPORTED_CONFIGS, Json, RefusedError, RegistryAdmin, Version
 from odradek.schemas.registry.subjects import context_of, qualified
@@ -98,8 +99,7 @@ def plan_import(versions: list[Version], deleted: Collection[_Key], target: Regi
 def _plan_versions(wanted: _Inventory, held: _Inventory, target: RegistryAdmin, report: Report) -> CopyPlan:
     ordered = _in_order(wanted.versions)
     if conflicts := list(dict.fromkeys(_conflicts(ordered, held, target, report))):
-        more = f"; and {len(conflicts) - _SHOWN_CONFLICTS} more" if len(conflicts) > _SHOWN_CONFLICTS else ""
-        raise RegistryError(f"in the target, {'; '.join(conflicts[:_SHOWN_CONFLICTS])}{more}")
+        raise RegistryError(f"in the target, {first_few(conflicts, _SHOWN_CONFLICTS, '; ')}")
     imports = [each for each in ordered if _key(each) not in held.versions]
     subjects = sorted({each.subject for each in ordered})
     importing = {each.subject for each in imports}

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field
 
 from odradek.copying.subjects import Subjects, import_subjects
+from odradek.reporting.plurals import first_few
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry.admin import NO_SCHEMA, RefusedError, RegistryAdmin, Version
 from odradek.schemas.registry.copying import references_of
@@ -123,5 +124,4 @@ def _is_subject_of(subject: str, topic: str) -> bool:
 
 
 def _listed(ids: list[int]) -> str:
-    shown = ", ".join(map(repr, ids[:_SHOWN_IDS]))
-    return f"id {shown}" if len(ids) == 1 else f"ids {shown}{', ...' * (len(ids) > _SHOWN_IDS)}"
+    return f"{'id' if len(ids) == 1 else 'ids'} {first_few(map(repr, ids), _SHOWN_IDS)}"

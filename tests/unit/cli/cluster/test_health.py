@@ -146,7 +146,7 @@ def test_a_broker_that_does_not_know_all_others_yet() -> None:
 
 def test_of_many_some_are_named() -> None:
     found = findings(picture(*(partition(n, 0, [0, 1, 2], [0, 1]) for n in range(7))), LIMITS)
-    assert found[0].text == "7 partitions under-replicated: t-0, t-1, t-2, t-3, t-4 and 2 more"
+    assert found[0].text == "7 partitions under-replicated: t-0, t-1, t-2, t-3, t-4, and 2 more"
 
 
 def test_disks() -> None:
