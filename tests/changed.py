@@ -70,7 +70,7 @@ LONG_SUITES = {
     "log/ network/": "bulk fallback reference faults fuzz",
     "odradek/platform/ log/directory/ log/files/ network/server/ odradek/dev/ odradek/processes/": "macos windows",
     "tests/windows/": "windows",
-    "broker/tiering/ log/remote/ odradek/cli/remote/": "tiering",
+    "broker/tiering/ log/remote/ odradek/cli/remote/ odradek/remote_restore/": "tiering",
     "controller/zk/": "zookeeper",
     "broker/console/": "console",
     "odradek/": "cluster installation",

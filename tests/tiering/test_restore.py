@@ -2,13 +2,13 @@
 
 import pytest
 
-from odradek.cli.remote.copying import Copier
-from odradek.cli.remote.target import Target
 from odradek.client.errors import CommandError
 from odradek.log.remote.manifest_format import save_displaced
 from odradek.log.remote.store.opening import open_store
 from odradek.network.protocol.errors import ErrorCode
 from odradek.platform.chance import SystemChance
+from odradek.remote_restore.copying import Copier
+from odradek.remote_restore.target import Target
 from tests.site.test_site import commands_in
 from tests.support import wire
 from tests.support.cluster import running_cluster

@@ -3,23 +3,18 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, nullcontext
-from dataclasses import replace
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from datetime import UTC, datetime
-from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 from rich.filesize import decimal
 
 from odradek.cli.connection.client import F, bootstrap_option, cluster
 from odradek.cli.remote import recovery, verification
-from odradek.cli.remote.copying import Copier
-from odradek.cli.remote.sources import GAPS_ADVICE, Source, SourcePartition, find_topic, read_source
 from odradek.cli.remote.stores import opened, store_settings, target_settings
-from odradek.cli.remote.target import TIERED, Target, check_retention, while_closed
 from odradek.cli.remote.verification import ARCHIVED, DAMAGED, MISSING, UNLISTED, Report
 from odradek.cli.terminal.config_texts import key_value
 from odradek.cli.terminal.option_types import Seconds
@@ -28,14 +23,15 @@ from odradek.cli.terminal.progress import ByteProgress
 from odradek.client.admin.topics import BROKER_DEFAULT
 from odradek.client.errors import CommandError
 from odradek.client.times import config_value
-from odradek.log.remote.reader import Reader
 from odradek.log.remote.store.interface import Store
 from odradek.log.remote.store.layout import PRESENCE, Place, clusters, id_text
-from odradek.log.remote.store.opening import SETTING, location_of
+from odradek.log.remote.store.opening import SETTING
 from odradek.platform.chance import SystemChance
+from odradek.remote_restore.restoring import Order, restore_topic
+from odradek.remote_restore.sources import Source
+from odradek.remote_restore.target import TIERED, Target
 from odradek.reporting.plurals import counted
 
-_T = TypeVar("_T")
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
 
@@ -233,80 +229,27 @@ def restore(topic: str, bootstrap_server: str, **options: Any) -> None:
     settings = to_settings = store_settings(options["url"], options["store_config"])
     if has_own_store := bool(options["to_store"] or options["to_store_config"]):
         to_settings = target_settings(options["to_store"], options["to_store_config"], options["store_config"])
+    order = Order(
+        topic=topic,
+        cluster_id=options["cluster_id"],
+        topic_id=options["topic_id"],
+        is_displaced=options["displaced"] or options["displaced_by"] is not None,
+        displaced_by=options["displaced_by"],
+        allows_gaps=options["allow_gaps"],
+        configs=given,
+        replication_factor=options["replication_factor"] or BROKER_DEFAULT,
+        to_url=to_settings[SETTING],
+        names_to_store=has_own_store,
+        is_dry_run=options["dry_run"],
+    )
     with opened(settings) as store, opened(to_settings) as to_store, cluster(bootstrap_server) as client:
         target = Target(client, options["new_name"] or topic, options["timeout"] * 1000)
-        target_id, reader = target.topic_id(), Reader(store)
-        found = find_topic(store, topic, options["cluster_id"], options["topic_id"], target_id)
-        is_displaced = options["displaced"] or options["displaced_by"] is not None
-        source = read_source(reader, found, is_displaced, options["displaced_by"], options["allow_gaps"])
-        count, factor = len(source.partitions), options["replication_factor"] or BROKER_DEFAULT
-        if not (allows_gaps := options["allow_gaps"]) and (faulty := [it for it in source.partitions if it.faults]):
-            raise CommandError(f"{faulty[0].place}: {faulty[0].faults[0]}; {GAPS_ADVICE}")
-        is_copied = target_id is not None and target.is_tiered()
-        if is_copied and not allows_gaps:
-            target.check_restored(source, to_store)
-        elif is_copied:
-            target.check_count(count)
-        elif target_id is not None:
-            target.check_empty(count)
-        configs, effective = target.plan(source, given, factor, target_id is not None)
-        _check_store(target.store_url(), to_settings[SETTING], has_own_store)
-        if not is_copied:
-            check_retention(source, effective, given, client.clock.wall_ms())
-        copier = Copier(reader, to_store, count, client.clock, SystemChance(), lambda _: None, allows_gaps)
-        if options["dry_run"]:
-            copies: Sequence[Place | None] = [None] * count if target_id is None else target.places()
-            source = _each_partition("Reading", source, copier, partial(Copier.rehearse, mends=False), copies)
-            _report(source, [each.manifest.log_start_offset for each in source.partitions], is_displaced)
-            note("Nothing was changed.")
-            return
-        if target_id is None:
-            target.create(count, factor)
-        if not is_copied:
-            target.close_to_producers()
-        with nullcontext() if is_copied and target.is_open() else while_closed(target.name):
-            if is_copied:
-                source = _each_partition("Checking", source, copier, Copier.rehearse, target.places())
-                target.check_restored(source, to_store)
-            else:
-                source = _each_partition("Copying", source, copier, Copier.copy, target.places())
-                target.check_empty(count)
-            target.start(source, configs)
-        _report(source, target.first_offsets(count), is_displaced)
-    note(f"Restored topic {target.name}{' with gaps' if any(each.gaps for each in source.partitions) else ''}.")
-
-
-def _check_store(of_brokers: str, url: str, is_explicit: bool) -> None:
-    """A folder that the command names itself may be the brokers' under another mount point."""
-    if location_of(of_brokers) == location_of(url):
-        return
-    if not of_brokers and not is_explicit:
-        raise CommandError("the target cluster does not reveal its store; name it with --to-store", exit_code=2)
-    if of_brokers and not (is_explicit and of_brokers.startswith("file:") and url.startswith("file:")):
-        advice = "name it with --to-store or --to-store-config"
-        raise CommandError(f"the target cluster uses the store {of_brokers}; {advice}", exit_code=2)
-    if of_brokers:
-        warn(f"the target cluster uses the store {of_brokers}; the restore fails unless {url} is the same folder")
-
-
-def _each_partition(
-    label: str,
-    source: Source,
-    copier: Copier,
-    work: Callable[[Copier, SourcePartition, _T], SourcePartition],
-    places: Sequence[_T],
-) -> Source:
-    done = 0
-    with ByteProgress(label, sum(each.manifest.size for each in source.partitions)) as bar:
-
-        def progress(size: int) -> None:
-            nonlocal done
-            done += size
-            bar.show(done)
-
-        copier = replace(copier, progress=progress)
-        pairs = zip(source.partitions, places, strict=True)
-        return replace(source, partitions=[work(copier, each, place) for each, place in pairs])
+        source, first_offsets = restore_topic(order, store, to_store, target, SystemChance(), ByteProgress, warn)
+    _report(source, first_offsets, order.is_displaced)
+    if order.is_dry_run:
+        note("Nothing was changed.")
+    else:
+        note(f"Restored topic {target.name}{' with gaps' if any(each.gaps for each in source.partitions) else ''}.")
 
 
 def _report(source: Source, first_offsets: list[int], is_displaced: bool) -> None:

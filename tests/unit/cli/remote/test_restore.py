@@ -6,11 +6,7 @@ from unittest.mock import Mock, create_autospec
 import pytest
 
 from odradek.cli.remote import command, stores
-from odradek.cli.remote.command import _check_store
-from odradek.cli.remote.copying import Copier
-from odradek.cli.remote.sources import find_topic, read_source
 from odradek.cli.remote.stores import store_settings, target_settings
-from odradek.cli.remote.target import Target, check_retention
 from odradek.cli.terminal.progress import ByteProgress
 from odradek.client.errors import CommandError
 from odradek.log.records.record import iter_records
@@ -21,6 +17,10 @@ from odradek.log.remote.reader import Reader
 from odradek.log.remote.store.interface import StoreError
 from odradek.log.remote.store.layout import Place, id_text, part_file
 from odradek.platform.chance import SystemChance
+from odradek.remote_restore.copying import Copier
+from odradek.remote_restore.restoring import check_store
+from odradek.remote_restore.sources import find_topic, read_source
+from odradek.remote_restore.target import Target, check_retention
 from odradek.timer.clock import ManualClock
 from tests.support.commands import run
 from tests.support.memory_store import MemoryStore
@@ -179,11 +179,12 @@ def test_only_a_bucket_takes_the_options_of_the_source(tmp_path):
 
 @pytest.mark.parametrize("url", ["file:///a b/c", "FILE:/a%20b/c/", " file://localhost/a b//./c", "file:////a b/c"])
 @pytest.mark.parametrize("is_explicit", [False, True])
-def test_the_target_store_may_be_spelled_differently(url, is_explicit, capsys):
-    _check_store("file:///a%20b/c", url, is_explicit)
-    assert capsys.readouterr().err == ""
+def test_the_target_store_may_be_spelled_differently(url, is_explicit):
+    warnings = []
+    check_store("file:///a%20b/c", url, is_explicit, warnings.append)
+    assert warnings == []
     with pytest.raises(CommandError, match="uses the store"):
-        _check_store("file:///a%20b/d", url, False)
+        check_store("file:///a%20b/d", url, False, warnings.append)
 
 
 def test_a_copy_of_nothing_shows_its_true_size(capsys):
@@ -215,7 +216,8 @@ def site(monkeypatch):
     target.plan.return_value, target.store_url.return_value = ({}, {}), "file:///made-up"
     target.is_tiered.return_value = False
     monkeypatch.setattr(stores, "open_store", lambda *_, **__: store)
-    monkeypatch.setattr(command, "cluster", lambda _: nullcontext(Mock(clock=ManualClock())))
+    target.client = Mock(clock=ManualClock())
+    monkeypatch.setattr(command, "cluster", lambda _: nullcontext(target.client))
     monkeypatch.setattr(command, "Target", lambda *_: target)
     return store, target
 

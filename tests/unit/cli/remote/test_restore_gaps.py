@@ -5,10 +5,6 @@ from dataclasses import replace
 
 import pytest
 
-from odradek.cli.remote.copying import Copier
-from odradek.cli.remote.salvage import intact_runs
-from odradek.cli.remote.sources import Gap, find_topic, read_source
-from odradek.cli.remote.target import Target
 from odradek.client.errors import CommandError
 from odradek.log.records.record import ControlType, iter_records, parse_end_txn_marker
 from odradek.log.remote.batches import batches_in
@@ -18,6 +14,10 @@ from odradek.log.remote.manifest_format import load, save, save_displaced
 from odradek.log.remote.reader import Reader
 from odradek.log.remote.rebuilding import plan_rebuild
 from odradek.platform.chance import SystemChance
+from odradek.remote_restore.copying import Copier
+from odradek.remote_restore.salvage import intact_runs
+from odradek.remote_restore.sources import Gap, find_topic, read_source
+from odradek.remote_restore.target import Target
 from odradek.timer.clock import ManualClock
 from tests import sized
 from tests.support.memory_store import MemoryStore

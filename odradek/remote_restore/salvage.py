@@ -13,7 +13,6 @@ from itertools import groupby
 from operator import attrgetter
 from typing import NamedTuple
 
-from odradek.cli.remote.sources import GAPS_ADVICE, Gap, OpenTransaction, SourcePartition
 from odradek.client.errors import CommandError
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import LogError
@@ -34,6 +33,7 @@ from odradek.log.remote.store.interface import Damaged, NotFound
 from odradek.log.remote.store.layout import part_file
 from odradek.log.segments.batch_scan import BatchScan
 from odradek.log.segments.txn_index import AbortedTxn
+from odradek.remote_restore.sources import GAPS_ADVICE, Gap, OpenTransaction, SourcePartition
 
 _Piece = Buffer | range
 """Whole batches, or offsets whose records are lost."""

@@ -12,8 +12,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import cast
 
-from odradek.cli.remote.salvage import Salvage
-from odradek.cli.remote.sources import SourcePartition
 from odradek.client.errors import CommandError
 from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.records.batch import RecordBatch
@@ -28,6 +26,8 @@ from odradek.log.remote.store.layout import Place
 from odradek.log.remote.upload import Upload
 from odradek.log.segments.txn_index import AbortedTxn
 from odradek.platform.chance import Chance
+from odradek.remote_restore.salvage import Salvage
+from odradek.remote_restore.sources import SourcePartition
 from odradek.timer.clock import Clock
 
 _EPOCH = 0

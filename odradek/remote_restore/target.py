@@ -11,9 +11,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from odradek.cli.remote.copying import is_copy
-from odradek.cli.remote.sources import Source
-from odradek.cli.terminal.output import warn
 from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, alter_configs, describe_configs
 from odradek.client.admin.topics import create_topic
 from odradek.client.errors import CommandError
@@ -30,6 +27,8 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
+from odradek.remote_restore.copying import is_copy
+from odradek.remote_restore.sources import Source
 from odradek.timer.clock import pause
 
 TIERED = "remote.storage.enable"
@@ -178,7 +177,7 @@ class Target:
 
 
 @contextmanager
-def while_closed(name: str) -> Iterator[None]:
+def while_closed(name: str, warn: Callable[[str], None]) -> Iterator[None]:
     """Around the steps during which the topic refuses records: a failure says that it stays so."""
     left = f"topic {name} is left with {SIZE_LIMIT}={_NO_BATCHES} and rejects records until a restore finishes"
     try:
