@@ -1,5 +1,8 @@
 """What an archive or its restore could lose beside the records is kept, or else reported."""
 
+from types import SimpleNamespace
+from unittest.mock import MagicMock
+
 import pytest
 from confluent_kafka import Producer
 
@@ -7,14 +10,17 @@ import odradek
 from odradek.client.admin import origins
 from odradek.client.admin.acls import DENY, PREFIXED, AclRule, create_acls
 from odradek.copying import settings
+from odradek.copying.topics import bring_topics
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.schemas.framing import frame_head
 from odradek.schemas.registry.admin import RegistryAdmin
-from odradek.spark_jobs.driver.session import Files
+from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.jobs import archive, mirror, restore
 from odradek.spark_jobs.jobs.backup import restored_topics
-from odradek.spark_jobs.jobs.backup.tombstones import read_checks
+from odradek.spark_jobs.jobs.backup.catalog import read_catalog, update_catalog
+from odradek.spark_jobs.jobs.backup.tombstones import TombstoneWatch, read_checks
+from odradek.spark_jobs.jobs.mirroring.lacks import Lacks, MirroredRecords
 from tests.spark.tables import Record, committed_records, send
 from tests.spark.test_archive_restore import invoke
 from tests.spark.test_mirror import commit, committed, topic_config
@@ -22,7 +28,7 @@ from tests.spark.topics import fill, make_topic, reader
 from tests.support.cluster import CLOCK
 from tests.support.polling import eventually
 from tests.support.secured import SETTINGS
-from tests.support.transactions import transactional_producer
+from tests.unit.spark_jobs.made_up import MemoryFiles, read_options
 
 NUMBER, TEXT, FLAG, OTHER = ({"schema": f'"{each}"'} for each in ("long", "string", "boolean", "bytes"))
 
@@ -148,47 +154,42 @@ def test_a_tombstone_that_was_cleaned_between_two_runs(spark, small, tmp_path, j
         assert f"warning: the archive lacks {lack}" in invoke(restore, small, tmp_path, "--to", "prices-again")[1]
 
 
-def test_a_mirror_that_may_not_read_its_target_says_so_once(spark, tmp_path):
+def test_a_mirror_that_may_not_read_its_target_says_so_once(monkeypatch, capsys):
+    """No query starts, so it needs no session."""
     config = {"authorizer.class.name": SETTINGS["authorizer.class.name"], "allow.everyone.if.no.acl.found": "true"}
+    topics, rule = ["closed-1", "closed-2", "open"], AclRule("User:ANONYMOUS", "topic", "copy.closed", "all", PREFIXED)
     with odradek.Cluster(config=config) as guarded:
-        guarded.bootstrap = guarded.bootstrap_servers
-        rules = [AclRule("User:ANONYMOUS", "topic", "copy.closed", "all", PREFIXED)]
+        guarded.bootstrap, server = guarded.bootstrap_servers, {"kafka.bootstrap.servers": guarded.bootstrap_servers}
         with ClusterClient(guarded.bootstrap, "test", CLOCK) as client:
-            create_acls(client, [*rules, rules[0]._replace(operation="read", permission=DENY)])
-        topics = ["closed-1", "closed-2", "open"]
-        producer = transactional_producer(guarded.bootstrap, "gaps")
+            create_acls(client, [rule, rule._replace(operation="read", permission=DENY)])
         for topic in topics:
             guarded.create_topic(topic, config={"cleanup.policy": "compact", "delete.retention.ms": "0"})
-            for _ in range(2):
-                producer.begin_transaction()
-                producer.produce(topic, b"1", b"a")
-                producer.commit_transaction(60)
-        del producer
-        copy = ["--state", tmp_path, "--to", guarded.bootstrap, "--prefix", "copy.", "--topics", ",".join(topics)]
-        result, said = invoke(mirror, guarded, *copy)
-    (lack,) = result["lacks"]
+            send(guarded, topic, [Record(b"a", b"1")])
+        table = SimpleNamespace(position=Position({(topic, 0): 1 for topic in topics}), stretches={})
+        copy, files = MirroredRecords(MagicMock(), table, server, "copy."), MemoryFiles()
+        monkeypatch.setattr(TombstoneWatch, "_revived_keys", lambda _, __, topic, ___: len(copy.records(topic)))
+        lacks = Lacks(files, {**server, "subscribe": ",".join(topics)}, table, copy)
+        for _ in range(2):
+            lacks.check()
+    (lack,) = lacks.found
     assert lack.startswith("a check of topics closed-1, closed-2 for tombstones")
-    assert (result["records"], said.count("needs Read on")) == (6, 1)
-    assert list(read_checks(Files(spark, str(tmp_path)))["open"].ends) == [4]
+    assert (capsys.readouterr().err.count("needs Read on"), list(read_checks(files))) == (1, ["open"])
 
 
 @pytest.mark.parametrize("is_odradek", [False, True])
-def test_the_settings_of_another_broker_are_taken_by_their_meaning(spark, cluster, tmp_path, monkeypatch, is_odradek):
+def test_the_settings_of_another_broker_are_taken_by_their_meaning(cluster, monkeypatch, is_odradek):
     """Elsewhere, this `flush.messages` spells out the default. On Odradek, it turns the syncs off."""
-    topic = make_topic(cluster, 1, **{"flush.messages": str(2**63 - 1), "segment.ms": "7777777"})
-    fill(cluster, topic, 1, 1)
-    with monkeypatch.context() as patch:
-        if not is_odradek:
-            patch.setattr(origins, "_ask", lambda *_: None)
-        invoke(archive, cluster, tmp_path / "archive", "--topics", topic)
-        copy = ["--state", tmp_path / "state", "--to", cluster.bootstrap, "--prefix", "copy."]
-        invoke(mirror, cluster, *copy, "--topics", topic)
-    cluster.delete_topic(topic)
-    invoke(restore, cluster, tmp_path / "archive")
+    topic, files = make_topic(cluster, 1, **{"flush.messages": str(2**63 - 1), "segment.ms": "7777777"}), MemoryFiles()
+    if not is_odradek:
+        monkeypatch.setattr(origins, "_ask", lambda *_: None)
+    options = read_options(streaming=True, subscribe=topic, **{"kafka.bootstrap.servers": cluster.bootstrap})
+    assert update_catalog(files, options, {}, CLOCK) == []
     with cluster.client() as client:
-        for name in (topic, f"copy.{topic}"):
-            eventually(lambda name=name: "segment.ms" in settings.settings_of(client, name).own, "the settings")
-            assert ("flush.messages" in settings.settings_of(client, name).own) == is_odradek
+        bring_topics(client, client, {topic: f"copy.{topic}"})
+        cluster.wait_topic(f"copy.{topic}", 1)
+        mirrored = settings.settings_of(client, f"copy.{topic}")
+    for each in (mirrored, restored_topics.restored_settings(read_catalog(files)[topic])):
+        assert ("flush.messages" in each.own, each.own["segment.ms"]) == (is_odradek, "7777777")
 
 
 def test_the_lives_of_a_recreated_topic_are_restored_in_turn(spark, cluster, tmp_path, monkeypatch):

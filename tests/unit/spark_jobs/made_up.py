@@ -82,3 +82,18 @@ class MadeUpCluster:
             p: next((offset for time, offset in self.times.get(p, []) if time >= timestamp), None)
             for p, timestamp in wanted.items()
         }
+
+
+class MemoryFiles:
+    """As much of a job's `Files` as its notes need."""
+
+    def __init__(self):
+        self._texts = {}
+        self.read, self.write = self._texts.__getitem__, self._texts.__setitem__
+
+    def children(self, directory):
+        return sorted(name.rpartition("/")[2] for name in self._texts if name.startswith(f"{directory}/"))
+
+    def change(self, moves, deletions):
+        for name in deletions:
+            del self._texts[name]

@@ -10,27 +10,20 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.spark_jobs.jobs.backup import tombstones
 from odradek.spark_jobs.jobs.backup.tombstones import TombstoneWatch, read_checks
 from odradek.timer.clock import ManualClock
-from tests.unit.spark_jobs.made_up import BASE, MadeUpCluster
+from tests.unit.spark_jobs.made_up import BASE, MadeUpCluster, MemoryFiles
 
 MINUTE_MS = 60_000
 
 
 class Job:
-    """Has the files and the copy of a job with the topics `a` and `b`. It may not read the `denied` copies."""
+    """Is the copy of a job with the topics `a` and `b`. It may not read the `denied` copies."""
 
     def __init__(self, monkeypatch):
-        self.stored, self.compared, self.denied = {}, [], set()
+        self.files, self.compared, self.denied = MemoryFiles(), [], set()
         self.cluster, self.clock = MadeUpCluster({}, {("a", 0): 0, ("b", 0): 0}), ManualClock()
-        self.watch = TombstoneWatch(self, {**BASE, "subscribe": "a,b"}, self, self.clock)
+        self.watch = TombstoneWatch(self.files, {**BASE, "subscribe": "a,b"}, self, self.clock)
         monkeypatch.setattr(tombstones, "ClusterMetadata", lambda _: contextlib.nullcontext(self.cluster))
         monkeypatch.setattr(self.watch, "_revived_keys", self.revived_keys)
-        self.read, self.write = self.stored.__getitem__, self.stored.__setitem__
-
-    def children(self, directory):
-        return [name.rpartition("/")[2] for name in self.stored]
-
-    def change(self, moves, deletions):
-        pass
 
     def has_gap(self, topic, starts, ends):
         return True
@@ -62,13 +55,13 @@ def test_a_topic_is_read_at_most_every_ten_minutes(job):
 def test_a_failing_topic_stops_no_other_and_is_tried_again_later(job):
     job.denied = {"a"}
     job.follow(10)
-    assert (job.compared, list(read_checks(job))) == (["a", "b"], ["b"])
+    assert (job.compared, list(read_checks(job.files))) == (["a", "b"], ["b"])
     (lack,) = job.watch.failures("mirrored").values()
     assert lack.startswith("a check of topic a for tombstones")
     assert lack.endswith("no Read")
     job.denied = set()
     job.follow(1)
-    assert (job.watch.failures("mirrored"), read_checks(job)["a"].keys) == ({}, 1)
+    assert (job.watch.failures("mirrored"), read_checks(job.files)["a"].keys) == ({}, 1)
 
 
 def test_tombstones_that_stay_for_ever_are_never_missed(job):
