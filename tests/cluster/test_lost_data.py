@@ -227,6 +227,10 @@ def test_all_stop_in_order_and_the_last_returns_empty(orders, min_isr):
     orders.bring_back(0, 2)
     if min_isr == 1:  # it could commit alone, so nothing shows that the others have every record
         eventually(lambda: "Gave up" in run("log", "give-up", "--missing", "-b", orders.brokers[1].address).out)
+        assert (
+            f"action=give-up resource=topic name={TOPIC} partition=0 offsets=all"
+            in orders.brokers[1].log_file.read_text()
+        )
     orders.check()
 
 

@@ -304,6 +304,10 @@ def test_offsets_without_a_good_copy_are_given_up(new_orders):
     )
     assert [len(orders.files("*.salvaged", number)) for number in range(3)] == [1, 0, 1]
     assert "Nothing was given up" in orders.command("log", "give-up", "orders:0").err
+    logs = "".join(each.log_file.read_text() for each in orders.brokers)
+    offsets = f"offsets=[[{lost.base_offset},{lost.last_offset}]]"
+    assert logs.count(f"action=give-up resource=topic name={TOPIC} partition=0 {offsets} error=NONE") == 1
+    assert logs.count(f"action=delete-file resource=topic name={TOPIC} partition=0 path=") == 1
 
 
 def test_a_follower_serves_a_repair_with_cluster_action_alone(new_orders):

@@ -27,6 +27,7 @@ SECRET = "hunter2-hunter2"
 FILES = {
     "controller.log",
     "kafka-authorizer.log",
+    "audit.log",
     "kafka-request.log",
     "log-cleaner.log",
     "server.log",
