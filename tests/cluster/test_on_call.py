@@ -4,6 +4,7 @@ import http.client
 import json
 import re
 import shlex
+from functools import partial
 from itertools import chain
 
 import pytest
@@ -93,6 +94,12 @@ def commit(cluster, group, topic, offsets):
     consumer = Consumer({**login(cluster, "alice"), "group.id": group})
     consumer.commit(offsets=[TopicPartition(topic, *each) for each in enumerate(offsets)], asynchronous=False)
     consumer.close()
+
+
+def series_of(cluster, group, name):
+    """The group's values by topic, or by None."""
+    found = chain.from_iterable(named(scrape(broker.settings["odradek.http.port"]), name) for broker in cluster.brokers)
+    return {labels.get("topic"): value for labels, value in found if labels["consumergroup"] == group}
 
 
 def test_who_has_deleted_the_topic(cluster):
@@ -244,11 +251,7 @@ def test_the_series_of_the_alerts_follow_a_real_group(cluster, protocol):
     for topic in (read, left):
         commit(cluster, group, topic, [0])
 
-    def series(name):
-        samples = (named(scrape(broker.settings["odradek.http.port"]), name) for broker in cluster.brokers)
-        found = chain.from_iterable(samples)
-        return {labels.get("topic"): value for labels, value in found if labels["consumergroup"] == group}
-
+    series = partial(series_of, cluster, group)
     consumer = Consumer({**login(cluster, "alice"), "group.id": group, "group.protocol": protocol})
     consumer.subscribe([read])
     eventually(lambda: not consumer.poll(0.1) and series("odradek_consumergroup_assigned") == {read: 1, left: 0})
@@ -256,6 +259,40 @@ def test_the_series_of_the_alerts_follow_a_real_group(cluster, protocol):
     consumer.close()
     eventually(lambda: series("odradek_consumergroup_assigned") == {read: 0, left: 0})
     eventually(lambda: series("odradek_consumergroup_generation")[None] > before)
+
+
+def test_a_rolling_deployment_of_twenty_consumers_stays_below_the_alerts_threshold(cluster):
+    """The cooperative assignor takes the most generations, since it moves a partition in two."""
+    topic, consumers = cluster.create_topic(partitions=20), []
+    settings = {"group.id": "deployed", "partition.assignment.strategy": "cooperative-sticky"}
+
+    def start():
+        consumers.append(Consumer({**login(cluster, "alice"), **settings, "heartbeat.interval.ms": 200}))
+        consumers[-1].subscribe([topic])
+
+    def is_settled():
+        assert not any([each.poll(0) for each in consumers])  # noqa: C419  (every one must poll)
+        counts = [len(each.assignment()) for each in consumers]
+        return min(counts) > 0 and sum(counts) == 20
+
+    def generation():
+        return eventually(lambda: series_of(cluster, "deployed", "odradek_consumergroup_generation"))[None]
+
+    try:
+        for _ in range(20):
+            start()
+        eventually(is_settled)
+        before = generation()
+        for _ in range(20):
+            consumers.pop(0).close()
+            eventually(is_settled)
+            start()
+            eventually(is_settled)
+        eventually(lambda: generation() >= before + 40)
+        assert generation() - before <= 4 * 20
+    finally:
+        for each in consumers:
+            each.close()
 
 
 def test_stuck_consumer(cluster):
