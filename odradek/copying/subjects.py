@@ -16,6 +16,8 @@ from odradek.schemas.registry.subjects import context_of
 
 VersionKey = tuple[str, int]
 
+_SKIPPED_IDS = 1_000
+
 
 @dataclass(frozen=True)
 class Subjects:
@@ -112,6 +114,13 @@ def import_subjects(
     if problems := report.uncompared + report.failed:
         raise RegistryError("; ".join(problems))
     return len(plan.imports)
+
+
+def skip_ids(registry: RegistryAdmin) -> None:
+    """Leave the ids unused that a lost registry may have assigned since it was last copied. Raises RegistryError."""
+    highest = {"": 0} | read_subjects(registry).highest_ids
+    release_placeholders(registry, highest)
+    reserve_ids(registry, {context: schema_id + _SKIPPED_IDS for context, schema_id in highest.items()})
 
 
 def _configure_new(registry: RegistryAdmin, configs: dict[str, Json], existing: set[str], report: Report) -> None:

@@ -150,8 +150,8 @@ def test_standby(site, tmp_path):
     assert (main.bill("f"), main.records()) == (["e", "f"], dict(enumerate("abcdef")))
 
 
-@pytest.mark.parametrize("loses_a_schema", [False, True])
-def test_lost_site(site, tmp_path, loses_a_schema):
+@pytest.mark.parametrize("conflicts", [False, True])
+def test_lost_site(site, tmp_path, conflicts):
     fail_over, reclaim, replay, switch, empty_registry = steps("lost-site.md")
     main, standby = site("main"), site("standby")
     main.admit()
@@ -160,8 +160,7 @@ def test_lost_site(site, tmp_path, loses_a_schema):
     with service(tmp_path) as (_, port):
         until_copied(main, standby, port)
     assert main.write("uncopied") == 2
-    if loses_a_schema:
-        main.register("orders-key", "int")
+    lost_id = main.register("refunds-value" if conflicts else "orders-key", "int")
     main.cluster.stop_schema_registry()
     main.cluster.kill(0)
 
@@ -169,11 +168,12 @@ def test_lost_site(site, tmp_path, loses_a_schema):
     assert (standby.write("c"), standby.bill("c")) == (1_000_002, ["b", "c"])
     assert standby.registry.get_latest_version("orders-value").schema_id == first_id
     second_id = standby.register("refunds-value", "long")
+    assert second_id > lost_id
 
     main.cluster.start_broker(0)
     main.cluster.start_schema_registry()
-    if loses_a_schema:
-        assert f"the id {second_id} belongs to another schema" in operate(reclaim, code=1)
+    if conflicts:
+        assert "refunds-value" in operate(reclaim, code=1)
         main.cluster.stop_schema_registry()
         operate(empty_registry)
         main.cluster.start_schema_registry()
@@ -189,6 +189,7 @@ def test_lost_site(site, tmp_path, loses_a_schema):
     assert (standby.write("forgotten"), main.write("d")) == (KafkaError.POLICY_VIOLATION, 1_000_004)
     assert main.bill("d") == ["uncopied", "d"]
     assert main.registry.get_latest_version("refunds-value").schema_id == second_id
+    assert conflicts or main.registry.get_schema(lost_id).schema_str == '"int"'
     with service(tmp_path) as (_, port):
         until_copied(main, standby, port)
     assert list(standby.records().values()) == ["a", "b", "c", "uncopied", "d"]

@@ -48,6 +48,7 @@ from odradek.copying.migration.moving import Migration
 from odradek.copying.migration.standby import Standby, Status
 from odradek.copying.results import WAIT_MS
 from odradek.copying.selection import Selection
+from odradek.copying.subjects import skip_ids
 from odradek.copying.transfer import Transfer
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.registry_keys import with_client_file
@@ -175,7 +176,7 @@ def command(
     order, selection = _Order(**options), Selection.of(topics, excluded)
     if order.without_source:
         with cluster(bootstrap_server) as target:
-            return _conclude(open_without_source(target, selection, order.gap))
+            return _conclude(open_without_source(target, selection, order.gap), _skip_schema_ids(target))
     if (other := other_cluster("--from", other_servers, other_profile, other_config)) is None:
         raise CommandError("--from is required, unless --finish --without-source is given", exit_code=2)
     with other.client() as source, cluster(bootstrap_server) as target, _watched(source.clock, order) as watch:
@@ -216,6 +217,22 @@ def _registries(other: OtherCluster, topics: Collection[str]) -> tuple[RegistryA
     if any(each in topics for each in REGISTRY_TOPICS):
         raise CommandError("the source has a schema registry; give --from-registry or --no-schemas", exit_code=2)
     return None
+
+
+def _skip_schema_ids(target: ClusterClient) -> list[str]:
+    """Keep the target's registry from assigning the lost source's last ids again. Returns why that has failed."""
+    if given("no_schemas") or target.metadata().topics.keys().isdisjoint(REGISTRY_TOPICS):
+        return []
+    try:
+        registry = chosen_registry("skipping them")
+    except CommandError as error:
+        warn(f"the registry may assign the source's last schema ids again; {error}")
+        return []
+    try:
+        skip_ids(admin_of(registry))
+    except RegistryError as error:
+        return [f"the registry may assign the source's last schema ids again, so repeat the command: {error}"]
+    return []
 
 
 def _migrate(
