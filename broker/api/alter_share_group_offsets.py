@@ -32,10 +32,13 @@ def _audit(call: Call[AlterShareGroupOffsetsRequest], response: AlterShareGroupO
         (it.topic_name, each.partition_index): each.error_code for it in response.responses for each in it.partitions
     }
     for topic in call.request.topics:
+        is_followed = call.broker.origin_admin.is_filling(topic.topic_name)  # a standby sets these all the time
         for each in topic.partitions:
             code = codes.get((topic.topic_name, each.partition_index), response.error_code)
             details = {"topic": topic.topic_name, "partition": each.partition_index, "offset": each.start_offset}
-            yield change("reset-offset", "group", call.request.group_id, code, **details)
+            place = call.request.group_id, topic.topic_name, each.partition_index
+            line = change("reset-offset", "group", call.request.group_id, code, **details)
+            yield line._replace(routine=place if is_followed else None)
 
 
 @api(ApiKey.ALTER_SHARE_GROUP_OFFSETS, versions=(0, 0), audit=Audit(_audit))

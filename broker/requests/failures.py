@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from odradek.broker.cluster.zookeeper_errors import client_error_of
-from odradek.broker.requests.checks.audit import watch
+from odradek.broker.requests.checks.audit import unwatch, watch
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import POOL
 from odradek.broker.requests.quota_call import QuotaCall
@@ -38,6 +38,7 @@ def refuse_malformed(request: Request, error: ProtocolError) -> None:
 def fail_call(call: Call[Any], error: BaseException, handler: ApiHandler | None = None) -> None:
     """Respond in the API's error form, or close the connection if there is none. An answered call is left alone."""
     if isinstance(error, RefusedError):
+        unwatch(call)
         refuse(call.raw, str(error))
         return
     handler = handler or HANDLERS[call.header.api_key]

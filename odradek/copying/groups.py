@@ -103,11 +103,13 @@ def _positions_in(found: Mapping[Place, Committed]) -> Positions:
     return {place: (each.offset, each.metadata) for place, each in found.items() if each.offset >= 0}
 
 
-def set_positions(client: ClusterClient, group: Group, positions: Mapping[Place, tuple[int, str]]) -> None:
-    """Move a group, which must have no members. Raises one of `FAILURES`."""
+def set_positions(
+    client: ClusterClient, group: Group, positions: Mapping[Place, tuple[int, str]], *, is_reset: bool = False
+) -> None:
+    """Move a group, which must have no members. `is_reset` marks that for the audit log. Raises one of `FAILURES`."""
     if group.is_share:
         set_start_offsets(client, group.name, {TopicPartition(*place): at for place, (at, _) in positions.items()})
         return
-    for code in commit_offsets(client, group.name, positions).values():
+    for code in commit_offsets(client, group.name, positions, is_reset=is_reset).values():
         if code is not ErrorCode.NONE:
             raise ApiError(code, "it has members" if code is ErrorCode.UNKNOWN_MEMBER_ID else code.name)

@@ -148,7 +148,7 @@ class Transfer:
         problems = []
         for group, changes in positions.items():
             try:
-                set_positions(self.client, group, changes)
+                set_positions(self.client, group, changes, is_reset=self.terms.opens)
                 self.committed[group] = self.committed.get(group, {}) | changes
             except FAILURES as error:
                 problems.append(f"the target refuses the positions of group {group.name}: {reason_of(error)}")

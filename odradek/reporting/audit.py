@@ -11,6 +11,7 @@ import re
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterable, Mapping
+from functools import partial
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
@@ -20,6 +21,8 @@ MAX_TEXT: Final = 1_000
 """Characters of one text. A client chooses their number, and a request repeats its client id in each line."""
 MAX_ITEMS: Final = 100
 """Of one list or mapping."""
+_REFUSED_TEXT, _REFUSED_ITEMS = 256, 3
+"""The same for a refusal, which takes no rights, and so must not fill the files."""
 
 _MAY_HAVE_EFFECT: Final = (NO_ERROR, "REQUEST_TIMED_OUT", "TIMEOUT", "FORWARDING", "STORE")
 """The last three are the schema registry's. Any other error is a refusal."""
@@ -75,6 +78,11 @@ class Allowance:
                 self._windows.popitem(last=False)
         return skipped if count < self._lines else None
 
+    def is_spent(self, subject: Hashable) -> bool:
+        """Return whether the subject has had all the lines of its window."""
+        with self._lock:
+            return self._windows.get(hash(subject), (0, 0))[1] >= self._lines
+
 
 class AuditLog:
     """Writes the lines of one server. Thread-safe."""
@@ -92,13 +100,16 @@ class AuditLog:
         for change in changes:
             if not (change.is_forced or logger.isEnabledFor(logging.INFO)):
                 continue
-            skipped: int | None = 0
             if change.error not in _MAY_HAVE_EFFECT:
-                skipped = self._refusals.take((actor.principal, actor.address), self._now_ms())
+                self._write_within(self._refusals, (actor.principal, actor.address), actor, change)
             elif change.routine is not None:
-                skipped = self._routines.take((actor, change.routine), self._now_ms())
-            if skipped is not None:
-                _write(actor, change, skipped)
+                self._write_within(self._routines, (actor, change.routine), actor, change)
+            else:
+                _write(actor, change)
+
+    def _write_within(self, allowance: Allowance, subject: Hashable, actor: Actor, change: Change) -> None:
+        if (skipped := allowance.take(subject, self._now_ms())) is not None:
+            _write(actor, change, skipped=skipped or None, limited=allowance.is_spent(subject) or None)
 
     def close(self) -> None:
         """Write the lines of the requests that will get no response any more."""
@@ -114,10 +125,10 @@ def keep_audit_on() -> None:
 
 def forwarded_for(header: str, peer: str) -> str:
     """The addresses of an X-Forwarded-For header, and then that of its sender, which no length of it can cut off."""
-    return f"{header[-MAX_TEXT // 2 :]}, {peer}" if header else peer
+    return f"{header[-_REFUSED_TEXT + 64 :]}, {peer}" if header else peer
 
 
-def _write(actor: Actor, change: Change, skipped: int) -> None:
+def _write(actor: Actor, change: Change, **limits: int | None) -> None:
     everything = {
         **actor._asdict(),
         "forwarded_for": actor.forwarded_for or None,
@@ -126,21 +137,23 @@ def _write(actor: Actor, change: Change, skipped: int) -> None:
         "name": change.name,
         **change.details,
         "error": change.error,
-        "skipped": skipped or None,
+        **limits,
     }
-    fields = {name: _clipped(value) for name, value in everything.items() if value is not None}
+    bounds = (MAX_TEXT, MAX_ITEMS) if change.error in _MAY_HAVE_EFFECT else (_REFUSED_TEXT, _REFUSED_ITEMS)
+    fields = {name: _clipped(value, *bounds) for name, value in everything.items() if value is not None}
     message = " ".join(f"{name}={_text(value)}" for name, value in fields.items())
     logger.handle(logger.makeRecord(AUDIT_LOGGER, logging.INFO, "", 0, message, (), None, extra={"fields": fields}))
 
 
-def _clipped(value: Any) -> Any:
+def _clipped(value: Any, text: int, items: int) -> Any:
     if isinstance(value, str):
-        return value if len(value) <= MAX_TEXT else f"{value[:MAX_TEXT]}..."
+        return value if len(value) <= text else f"{value[:text]}..."
+    clip = partial(_clipped, text=text, items=items)
     if isinstance(value, Mapping):
-        kept = {_clipped(key): _clipped(each) for key, each in islice(value.items(), MAX_ITEMS)}
-        return kept | ({"...": len(value) - MAX_ITEMS} if len(value) > MAX_ITEMS else {})
+        kept = {clip(key): clip(each) for key, each in islice(value.items(), items)}
+        return kept | ({"...": len(value) - items} if len(value) > items else {})
     if isinstance(value, list | tuple):
-        return [*map(_clipped, value[:MAX_ITEMS]), *["..."] * (len(value) > MAX_ITEMS)]
+        return [*map(clip, value[:items]), *["..."] * (len(value) > items)]
     return value
 
 

@@ -182,3 +182,6 @@ class _File(RotatingFileHandler):
 
     def handleError(self, record: logging.LogRecord) -> None:
         self._error = sys.exc_info()[1]
+        if record.name == AUDIT_LOGGER:  # who deletes topics on a full disk must still be known
+            with contextlib.suppress(OSError):
+                print(self.format(record), file=sys.stderr)

@@ -23,6 +23,12 @@ def watch(call: Call[Any], handler: ApiHandler) -> None:
         call.broker.audit.unanswered[call.raw] = partial(_write, call, handler, audit, None)
 
 
+def unwatch(call: Call[Any]) -> bool:
+    """Keep the call from writing its lines. Returns whether they were still to be written."""
+    call.on_end = None  # it refers to the call
+    return call.broker.audit.unanswered.pop(call.raw, None) is not None
+
+
 def record(call: Call[Any], changes: Iterable[Change]) -> None:
     """Write the lines of changes that the call has made."""
     connection = call.connection
@@ -36,8 +42,7 @@ def change(action: str, resource: str, name: str, code: int, **details: Any) -> 
 
 
 def _end(call: Call[Any], handler: ApiHandler, audit: Audit, response: Any | None) -> None:
-    call.on_end = None  # it refers to the call
-    if call.broker.audit.unanswered.pop(call.raw, None) is not None:
+    if unwatch(call):
         _write(call, handler, audit, response)
 
 

@@ -15,7 +15,9 @@ TOPICS_PER_REQUEST = 1000
 _METADATA_VERSION = 10  # the last that reports the operations on the cluster
 
 
-def authorized_operations(client: ClusterClient, topics: Sequence[str]) -> tuple[int, dict[str, int]]:
+def authorized_operations(
+    client: ClusterClient, topics: Sequence[str], timeout_ms: int | None = None
+) -> tuple[int, dict[str, int]]:
     """The operations on the cluster and on each topic, as bit fields. The topics need not exist."""
     found = dict.fromkeys(topics, 0)
     for start in range(0, len(topics) or 1, TOPICS_PER_REQUEST):
@@ -25,7 +27,7 @@ def authorized_operations(client: ClusterClient, topics: Sequence[str]) -> tuple
             include_cluster_authorized_operations=True,
             include_topic_authorized_operations=True,
         )
-        response = client.call_any(request, max_version=_METADATA_VERSION)
+        response = client.call_any(request, timeout_ms, max_version=_METADATA_VERSION)
         # Without Describe, the field is negative.
         found |= {each.name: max(0, each.topic_authorized_operations) for each in response.topics}
     return max(0, response.cluster_authorized_operations), found

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from contextlib import closing, suppress
+from contextlib import closing
 from typing import Final, NamedTuple
 
 from odradek.client.admin.permissions import READ, authorized_operations
@@ -15,6 +15,7 @@ from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
+from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.fetch import PartitionData
 
 UNKNOWN: Final = "unknown"
@@ -78,10 +79,13 @@ class Ages:
 
     def _readable(self, unread: Mapping[TopicPartition, Unread]) -> list[TopicPartition]:
         """The partitions that the user may read. Brokers would log each denied fetch of a page that stays open."""
-        with suppress(UnsupportedVersion):  # before Kafka 2.3
-            _, operations = authorized_operations(self._client, sorted({tp.topic for tp in unread}))
-            return [tp for tp in unread if operations[tp.topic] >> READ & 1]
-        return list(unread)
+        try:
+            _, operations = authorized_operations(self._client, sorted({tp.topic for tp in unread}), self._left_ms)
+        except UnsupportedVersion:  # before Kafka 2.3
+            return list(unread)
+        except (OSError, ApiError):
+            return []
+        return [tp for tp in unread if operations[tp.topic] >> READ & 1]
 
     def _read(
         self, unread: Mapping[TopicPartition, Unread], isolation: int, found: dict[TopicPartition, Age]

@@ -121,7 +121,7 @@ def bring_groups(client: ClusterClient, groups: Mapping[Group, Positions]) -> li
     for group, positions in sorted(groups.items()):
         places = ", ".join(f"{topic}-{number} at {at}" for (topic, number), (at, _) in sorted(positions.items()))
         try:
-            set_positions(client, group, positions)
+            set_positions(client, group, positions, is_reset=True)
         except FAILURES as error:
             refused.append(f"group {group.name} ({places}): {error}")
         else:

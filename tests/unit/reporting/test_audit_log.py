@@ -2,6 +2,7 @@
 
 import json
 import logging
+import os
 
 import pytest
 
@@ -53,6 +54,13 @@ def test_long_texts_and_lists_are_cut(audit, caplog):
     assert len(caplog.messages[0]) < 3 * MAX_TEXT
 
 
+def test_refusals_cannot_push_the_history_out(audit, caplog):
+    names = {name: ["é" * 999 + str(number) for number in range(100)] for name in ("set", "delete", "append")}
+    audit.record(ANN._replace(client_id="é" * 30_000), [REFUSAL._replace(name="é" * 30_000, details=names)] * 200)
+    assert sum(map(len, caplog.messages)) < 2 << 20
+    assert [each.fields.get("limited") for each in caplog.records] == [None] * 99 + [True]
+
+
 def test_no_header_hides_the_address_of_its_sender(audit, caplog):
     audit.record(ANN._replace(forwarded_for=forwarded_for("1" * 9_000, "10.9.9.9")), [DELETION])
     assert caplog.records[0].fields["forwarded_for"].endswith(", 10.9.9.9")
@@ -77,6 +85,19 @@ def test_a_routine_change_is_limited_for_each_object(audit, caplog):
 def test_an_allowance_forgets_the_subject_that_it_saw_longest_ago():
     allowance = Allowance(1, 1_000, subjects=2)
     assert [allowance.take(each, 0) for each in "abacab"] == [0, 0, None, 0, None, 0]
+
+
+def test_lines_that_their_file_refuses_go_to_standard_error(audit, tmp_path, capsys):
+    logs = files.LogFiles(files.FileSettings(tmp_path, 1 << 30, 1), TextFormatter())
+    reader, writer = os.pipe()
+    os.close(reader)
+    logs._files["audit.log"].setStream(os.fdopen(writer, "w")).close()
+    logs.start()
+    try:
+        audit.record(ANN, [DELETION] * 3)
+    finally:
+        logs.stop()
+    assert capsys.readouterr().err.count("action=delete") == 3
 
 
 def test_the_lines_of_a_large_request_all_reach_their_own_file(audit, tmp_path, monkeypatch):

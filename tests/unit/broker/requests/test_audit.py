@@ -5,6 +5,7 @@ import inspect
 import json
 import logging
 import threading
+from collections import Counter
 
 import pytest
 
@@ -12,14 +13,17 @@ from benchmarks.request_path import HOST
 from odradek.broker.requests.registry import HANDLERS, api
 from odradek.client.admin.origins import write_origins
 from odradek.client.admin.users import new_password
+from odradek.client.groups.share_offsets import set_start_offsets
 from odradek.client.transaction import Transaction
 from odradek.dev.ports import free_ports
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.group_offsets import commit_offsets
 from odradek.network.protocol.api import API
 from odradek.network.protocol.audit_tags import BY_OPERATOR
 from odradek.network.protocol.messages import alter_configs as replacing
 from odradek.network.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
+from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
@@ -259,6 +263,22 @@ def test_the_offsets_of_a_share_group(broker, lines):
     ]
 
 
+def test_the_positions_that_a_standby_brings_are_limited(broker, lines):
+    broker.create("followed")
+    with client_of(broker) as client:
+        write_origins(client, {"followed": Origin(b"s" * 16)})
+        for _ in range(8):
+            for topic in ("followed", "first"):
+                set_start_offsets(client, "standby", {TopicPartition(topic, 0): 0})
+    assert Counter(each["topic"] for each in lines() if each["resource"] == "group") == {"followed": 5, "first": 8}
+
+
+def test_a_request_that_is_refused_as_malformed_does_not_stay(broker, lines):
+    with client_of(broker) as client, pytest.raises(ConnectionFailed):
+        client.call_any(CreateAclsRequest(creations=[AclCreation(resource_name="payments")]), 500)
+    assert (broker.context.audit.unanswered, lines()) == ({}, [])
+
+
 def test_deletions_of_records_count_if_they_delete_and_are_limited(broker, lines):
     broker.create("purged")
     odradek(broker, "produce", "purged", stdin=b"x\n" * 20)
@@ -266,7 +286,9 @@ def test_deletions_of_records_count_if_they_delete_and_are_limited(broker, lines
     for offset in range(1, 10):
         twice(broker, "delete-records", f"purged:0:{offset}")
     assert lines() == [
-        line("delete-records", "topic", "purged", partition=0, before=each, previous=each - 1) for each in range(1, 6)
+        line("delete-records", "topic", "purged", partition=0, before=each, previous=each - 1)
+        | ({"limited": True} if each == 5 else {})
+        for each in range(1, 6)
     ]
 
 

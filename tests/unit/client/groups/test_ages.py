@@ -4,6 +4,7 @@ import pytest
 
 from odradek.client.groups.ages import MARKERS_ONLY, UNKNOWN, Ages, Unread
 from odradek.client.times import rounded_duration_text
+from odradek.dev.ports import free_ports
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -47,6 +48,11 @@ def in_hours(age):
 def hours(client, topic, start, end, time_ms=20_000):
     (age,) = Ages(client, time_ms, 64 << 20).of({TopicPartition(topic, 0): Unread(start, end)}).values()
     return in_hours(age)
+
+
+def test_a_cluster_that_stops_answering_leaves_the_age_unknown(topic):
+    with ClusterClient(f"127.0.0.1:{free_ports(1)[0]}", "test", CLOCK) as client:
+        assert hours(client, topic, 0, 1, time_ms=100) == UNKNOWN
 
 
 def transaction(client, topic, commit=None):
