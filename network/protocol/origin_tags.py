@@ -53,7 +53,7 @@ class Origin(NamedTuple):
     successor: bytes | None = None
     """For a closed topic, the id of the topic that takes the records of its producers instead."""
     is_early: bool = False
-    """Whether the move that opened it had more of its cluster to bring. Brokers of 0.13.0 forget this."""
+    """Whether it was opened before the end of a whole cluster's move. Brokers of 0.13.0 forget this."""
 
     @property
     def is_filling(self) -> bool:

@@ -175,7 +175,7 @@ class Transfer:
             plan.hold({each.topic for each in wanted.markers} & plan.admitted, problem)
         return plan
 
-    def open(self, plan: Plan, *, may_lack: bool, is_early: bool = False) -> dict[str, str]:
+    def open(self, plan: Plan, *, may_lack: bool, is_early: bool) -> dict[str, str]:
         """Open the topics in which the last comparison has found no difference. Returns why the others are not open."""
         openings, sources, now_ms = {}, {}, self.client.clock.wall_ms()
         for name in sorted(plan.admitted - plan.differences.keys()):
@@ -204,7 +204,7 @@ class Transfer:
                 name: Origin(it, None, plan.wanted.taken_ms, copier.checked_ends(name)) for name, it in ids.items()
             }
             note_progress(self.client, {self.terms.name_of(name): each for name, each in checked.items()})
-        return self.open(self.settle(plan.wanted), may_lack=True)
+        return self.open(self.settle(plan.wanted), may_lack=True, is_early=True)
 
     def _create(self, plan: Plan) -> Plan:
         """Create the missing topics. If a client has created one meanwhile, go on with a new plan, and return that."""

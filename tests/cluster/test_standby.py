@@ -157,6 +157,46 @@ def test_a_follower_that_is_restarted_after_a_failover_names_the_topic_and_leave
     assert [committed(each, "billing", topic)[0] for each in (move.old, move.new)] == [8, 9]
 
 
+@pytest.mark.parametrize("ending", [("--close-source",), ("--without-source",)])
+def test_a_restarted_follower_revives_no_topic_on_the_cluster_that_serves(move, follow, ending):
+    kept, erased = move.topic(), move.topic()
+    move.ok("--once")
+    move.ok("--finish", *ending)
+    move.new.delete_topic(erased)
+    follower = follow(move)
+    until_said(follower, f"topic {erased} is not moved: the target has taken over")
+    assert [each in administer(move.new, "topics list") for each in (kept, erased)] == [True, False]
+
+
+def test_the_way_back_leaves_out_the_copy_of_a_deleted_topic(move):
+    kept, doomed = move.topic(), move.topic()
+    commit(move.old, "billing", doomed, 5)
+    move.ok("--once")
+    move.old.delete_topic(doomed)
+    move.ok("--finish", "--close-source")
+    move.back.write(kept, 1)
+    assert f"topic {doomed} is left out" in move.back.ok("--once").err
+    move.back.ok("--finish", "--close-source")
+    assert (doomed in administer(move.old, "topics list"), move.back.end(kept)) == (False, 11)
+
+
+def test_a_group_that_is_deleted_at_the_source_keeps_no_position_unasked(move, follow):
+    topic = move.topic()
+    for group in ("unseen", "seen"):
+        commit(move.old, group, topic, 9)
+        if group == "unseen":
+            move.ok("--once")
+            administer(move.old, "groups delete unseen")
+    follower = follow(move)
+    eventually(lambda: committed(move.new, "seen", topic)[0] == 9, follower.said)
+    administer(move.old, "groups delete seen")
+    eventually(lambda: committed(move.new, "seen", topic)[0] == -1, follower.said)
+    until_said(follower, "only the target has positions of group unseen")
+    move.refused("pass --allow-risky", "--finish")
+    administer(move.new, "groups delete unseen")
+    move.ok("--finish")
+
+
 def test_an_empty_replacement_of_the_source_revokes_nothing(move, follow):
     move.topic()
     administer(move.old, "acls add --principal User:ann --group billing --operation read")

@@ -1,7 +1,6 @@
 """Compares the groups' positions of two inventories.
 
-A restore sets the run's positions. So does a move for a topic that has been open on the target before, where
-it also removes the positions that the source lacks. Otherwise:
+A restore sets the run's positions. So does a move for a topic that has been open on the target before. Otherwise:
 
 | On the target, the group | Its position there |
 |---|---|
@@ -22,6 +21,7 @@ from odradek.reporting.plurals import counted
 
 _NONE = (-1, "")
 """A committed offset of -1 is no position."""
+_SURPLUS = "the group may have been deleted at the source, to make it start again; then delete it on the target too"
 _BEHIND = (
     "it has been opened on the target, but group {} has read further in it at the source; move the group with "
     "`odradek groups reset-offsets`, or leave the topic out"
@@ -53,10 +53,24 @@ def compare_positions(plan: Plan) -> None:
 
 
 def _left_over(plan: Plan) -> dict[Group, Positions]:
-    """Return a removal of each position in the topics that have been open, unless the source's are not all known."""
-    refilled = {name for name in plan.admitted & plan.present.topics.keys() if plan.present.topics[name].is_refilled}
-    held = {} if plan.wanted.unread_groups else within(plan.present.groups, refilled)
-    return {group: dict.fromkeys(own, _NONE) for group, own in held.items() if not group.is_share}
+    """Return a removal of each position that the source lacks, if this command has set it or its topic has been open.
+
+    Any other may be that of a group which the source has deleted, or of a reader of the copy. So it is asked about.
+    """
+    removals: dict[Group, Positions] = {}
+    is_known = not plan.wanted.unread_groups
+    for group, own in sorted(within(plan.present.groups, plan.admitted if is_known else ()).items()):
+        wanted, committed = plan.wanted.groups.get(group, {}), plan.terms.committed.get(group, {})
+        surplus = {place: each for place, each in own.items() if place not in wanted}
+        for place, position in list(surplus.items()):
+            ours = plan.present.topics.get(place[0])
+            if not group.is_share and ((ours and ours.is_refilled) or committed.get(place) == position):
+                removals.setdefault(group, {})[place] = _NONE
+                del surplus[place]
+        if surplus and plan.terms.is_move and group.name not in plan.present.used_groups:
+            plan.notes.append(f"only the target has positions of group {group.name} in {', '.join(_topics(surplus))}")
+            plan.accept("group", group.name, "only the target has its positions", _SURPLUS)
+    return removals
 
 
 def refuse_overtaken(plan: Plan) -> None:

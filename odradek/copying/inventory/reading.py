@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from odradek.client.admin.acls import acl_filter, list_acls
-from odradek.client.admin.origins import is_odradek, read_origins
+from odradek.client.admin.origins import read_origins
 from odradek.client.admin.topics import REGISTRY_TOPICS, described_topics
 from odradek.client.cures import describe
 from odradek.client.groups.view import view
@@ -82,8 +82,6 @@ def with_definitions(inventory: Inventory, client: ClusterClient, warn: Callable
     `warn` is told of what else than ACLs and quotas the login may not read.
     """
     settings, refused = read_settings(client, inventory.topics)
-    if not is_odradek(client):
-        settings = {name: each.translated() for name, each in settings.items()}
     sections: dict[str, str] = {}
     return replace(
         inventory,

@@ -161,7 +161,11 @@ def open_without_source(target: ClusterClient, selection: Selection, gap: int) -
     require_filling(target, [Origin(ZERO_UUID, may_lack=True)])
     found = read_progress(target, selection)
     failures = found.unread_topics | dict.fromkeys(selection.idle_patterns(found.names), "no topic begins like this")
-    openings = {name: _as_it_is(each, gap) for name, each in found.topics.items() if each.origin.is_filling}
+    openings = {
+        name: _as_it_is(each, gap, selection.is_partial)
+        for name, each in found.topics.items()
+        if each.origin.is_filling
+    }
     for name, topic in found.topics.items():
         if topic.origin.is_closed:
             failures[name] = "it is closed, and its successor may be open; `--give-up --without-target` opens it"
@@ -174,13 +178,14 @@ def open_without_source(target: ClusterClient, selection: Selection, gap: int) -
     return Outcome(copies - failures.keys(), failures)
 
 
-def _as_it_is(topic: TopicState, gap: int) -> Opening:
+def _as_it_is(topic: TopicState, gap: int, is_early: bool) -> Opening:
     """An opening that was interrupted keeps the gap that it has recorded."""
     origin = topic.origin
     ends = origin.checked_ends if origin.new_starts else topic.reached
     new_starts = origin.new_starts or (tuple(end + gap for end in ends) if gap else ())
     earlier = opened_history(origin, topic.topic_id, ends)
-    return Opening(Origin(origin.topic_id, ends, origin.complete_ms, (), True, new_starts, earlier), topic.written)
+    opened = Origin(origin.topic_id, ends, origin.complete_ms, (), True, new_starts, earlier, is_early=is_early)
+    return Opening(opened, topic.written)
 
 
 def give_up(

@@ -31,6 +31,11 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.schemas.registry.admin import RegistryAdmin
 
+_LEFT_OUT = "topic {} is left out: the source has only an unopened copy, and the target has deleted the original"
+_TAKEN_OVER = (
+    "the target has taken over and lacks it; if it was not deleted on purpose, copy it with --topic and --once"
+)
+
 
 class Migration:
     """The move of some topics. Its methods raise CommandError, ApiError, OSError and RegistryError.
@@ -57,6 +62,7 @@ class Migration:
         self._cluster_id = ""
         self._subjects: Subjects | None = None
         self._groups: Collection[Group] = ()
+        self._leftovers: set[str] = set()
         self._progress: dict[str, Origin] = {}
         """As of the last round that has ended."""
 
@@ -64,6 +70,7 @@ class Migration:
         """Read the source's positions and offsets; see `read_progress`."""
         found = read_progress(self.source, self.selection, self._groups, patience_ms=patience_ms, is_at_rest=is_at_rest)
         self._require_same_source(found.cluster_id)
+        found = _without_copies(found, self._leftovers)
         self._groups = within(found.groups, found.topics).keys() | (self._groups if found.unread_groups else ())
         return found
 
@@ -83,14 +90,18 @@ class Migration:
         wanted = replace(wanted, subjects=self._subjects)
         self._require_same_source(source.metadata([]).cluster_id or "")  # the last answers may be a replacement's
         present = transfer.read_target(wanted, self.selection)
+        self._leftovers |= _leftovers(wanted, present) - self.selection.named
+        wanted = _without_copies(wanted, self._leftovers)
         if self._follows:  # once the target serves, its groups' rights and its quotas are no longer the source's
             is_partial = self.selection.is_partial or bool(open_copies_of(wanted, present))
             transfer.terms = replace(transfer.terms, is_partial=is_partial)
         plan = transfer.plan(wanted := with_allowances(source, wanted, present, transfer.terms), present)
-        if failures := unrelated(source, transfer.client, plan):
+        if failures := unrelated(source, transfer.client, plan) | (_given_up(plan) if self._follows else {}):
             transfer.fail(failures)
             plan = transfer.plan(wanted, present)
         plan.notes += _about_the_selection(plan, self.selection)
+        left_out = self._leftovers.intersection(wanted.names) - wanted.topics.keys()
+        plan.notes += [_LEFT_OUT.format(name) for name in sorted(left_out)]
         return plan
 
     def take_up(self, plan: Plan, wait_ms: int) -> Plan:
@@ -196,6 +207,26 @@ def stalled(plan: Plan, failures: Collection[str]) -> list[str]:
     return sorted(
         name for name in failed if name in plan.present.topics and plan.present.topics[name].origin.is_filling
     )
+
+
+def _leftovers(wanted: Inventory, present: Inventory) -> set[str]:
+    """On the way back, return the source's unopened copies of topics that the target no longer has."""
+    ids = {each.topic_id for each in present.topics.values()}
+    if not any(each.origin.topic_id in ids for each in wanted.topics.values()):
+        return set()
+    return {name for name, each in wanted.topics.items() if each.origin.is_filling and name not in present.names}
+
+
+def _without_copies(inventory: Inventory, names: Collection[str]) -> Inventory:
+    topics = {name: it for name, it in inventory.topics.items() if not (name in names and it.origin.is_filling)}
+    return replace(inventory, topics=topics)
+
+
+def _given_up(plan: Plan) -> dict[str, str]:
+    """Return the topics that the target lacks after a cutover. Nobody is there to say whether they should return."""
+    has_moved = any(not each.is_early for each in open_copies_of(plan.wanted, plan.present))
+    missing = plan.topics_that_are(Standing.MISSING, Standing.EMPTY)
+    return {name: _TAKEN_OVER for name in missing if has_moved or plan.wanted.topics[name].origin.is_closed}
 
 
 def _about_the_selection(plan: Plan, selection: Selection) -> list[str]:

@@ -176,7 +176,8 @@ class Standby:
         if before and QUOTAS in wanted.unread_sections:
             seen = replace(seen, quotas=before.quotas)
         transfer.terms = replace(transfer.terms, seen=seen)
-        transfer.committed = {group: own for group, own in transfer.committed.items() if group in wanted.groups}
+        alive = {*wanted.groups, *plan.present.groups}
+        transfer.committed = {group: own for group, own in transfer.committed.items() if group in alive}
         transfer.recreated.update(plan.topics_that_are(Standing.MISSING, Standing.EMPTY))
         transfer.recreated.intersection_update(plan.admitted)
         for each in plan.lacks.values():
