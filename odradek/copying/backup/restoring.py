@@ -14,7 +14,8 @@ from odradek.copying.backup.catalog import RunEntry, read_run, readable_runs
 from odradek.copying.backup.cuts import find_cuts
 from odradek.copying.backup.files_source import FilesSource
 from odradek.copying.backup.losses import continues
-from odradek.copying.backup.runs import SavedTopic
+from odradek.copying.backup.runs import SavedPartition, SavedTopic
+from odradek.copying.groups import Group, Positions, within
 from odradek.copying.inventory.model import Inventory, TopicState
 from odradek.copying.selection import Selection
 from odradek.log.remote.store.interface import Store
@@ -82,20 +83,33 @@ class Restorable:
         return state if new_starts == state.ends else replace(state, new_starts=new_starts)
 
     def cut(self, until_ms: int) -> None:
-        """Let each partition end before its first record from that time on."""
+        """Let each partition end before its first record from that time on.
+
+        Later runs add the partitions, the used offsets and the positions that this one lacks.
+        """
+        positions: dict[Group, Positions] = {}
         self._used_ends = {name: [each.end for each in topic.partitions] for name, topic in self.topics.items()}
         for _, later in readable_runs(self.store, (each for each in self.runs if each.number > self.entry.number)):
-            for name in self.topics.keys() & later.topics.keys():
-                if continues(later.topics[name], self.topics[name]):
-                    used = self._used_ends[name]
-                    ends = (each.end for each in later.topics[name].partitions[: len(used)])
-                    used[:] = map(max, zip_longest(used, ends, fillvalue=0))
+            names = {
+                it for it in self.topics.keys() & later.topics.keys() if continues(later.topics[it], self.topics[it])
+            }
+            for name in names:
+                self._extend(name, later.topics[name])
+            positions |= within(later.groups, names)
+        for group, own in positions.items():
+            self._run.groups[group] = own | self._run.groups.get(group, {})
         for name, topic in sorted(self.topics.items()):
             try:
                 self._cut_topic(name, topic, until_ms)
             except CommandError as error:
                 self._failures[name] = str(error)
                 del self.topics[name]
+
+    def _extend(self, name: str, later: SavedTopic) -> None:
+        used, topic = self._used_ends[name], self.topics[name]
+        used[:] = map(max, zip_longest(used, (each.end for each in later.partitions), fillvalue=0))
+        added = [SavedPartition(0, self.entry.created_ms) for _ in later.partitions[len(topic.partitions) :]]
+        self.topics[name] = replace(topic, partitions=topic.partitions + added)
 
     def _cut_topic(self, name: str, topic: SavedTopic, until_ms: int) -> None:
         retaken = [at for at, each in enumerate(topic.partitions) if each.began_ms > until_ms and each.files]

@@ -7,6 +7,7 @@ from odradek.copying.copier import marks
 from tests.support import wire
 from tests.support.backups import content, earlier_by, interrupted, transact
 from tests.support.batches import iter_batches
+from tests.support.commands import run
 from tests.support.polling import eventually
 
 HOUR_MS = 3_600_000
@@ -132,6 +133,18 @@ def test_the_first_run_after_the_time_is_taken_and_no_later_offset_is_used_again
     told = site.restore("--topic", "orders", "--as", "now", "--until", "1m").err
     assert ("Restoring run 3 " in told, "warning: run 3 is older than" in told) == (True, True)
     assert site.values("now") == ["a", "b", "c"]
+
+
+def test_partitions_and_groups_that_only_a_later_run_has_are_kept(site, other):
+    site.fill("orders", "garbage")
+    site.create()
+    assert run("topics", "alter", "orders", "--partitions", "2", "-b", site.cluster.bootstrap_servers).code == 0
+    write(site, "orders", 1, more=wire.now_ms())
+    site.commit("new", "orders", 1)
+    site.create()
+    assert "Restoring run 1 " in other.restore("--until", "1h").err
+    assert (other.cluster.committed("new", "orders"), other.values("orders")) == ({0: 1}, [])
+    assert [next_offset(other, partition=each) for each in range(2)] == [1, 1]
 
 
 def test_a_compacted_partition_that_was_taken_afresh_since_is_refused(site, other):
