@@ -227,12 +227,20 @@ groups:
           runbook_url: docs/operations/stuck-consumer.md#find-the-record
       - alert: OdradekGroupRebalancing
         # A rolling deployment takes up to four generations for each member, however long it lasts.
+        # A scheduled job also joins and leaves again and again, so a group that becomes empty needs a stuck partition.
         expr: >-
           max without (instance) (last_over_time(odradek_consumergroup_generation{job="odradek"}[2m]))
           - min without (instance) (min_over_time(odradek_consumergroup_generation[2h]))
           > 10 + 5 * max without (instance) (max_over_time(kafka_consumergroup_members[2h]))
           and max without (instance) (max_over_time(odradek_consumergroup_generation[8m]))
           > min without (instance) (min_over_time(odradek_consumergroup_generation[8m]))
+          unless (
+          min without (instance) (min_over_time(kafka_consumergroup_members[10m])) == 0
+          and max without (instance, topic, partition) (max_over_time(kafka_consumergroup_lag[2m]))
+          unless ignoring (topic, partition) (
+          min without (instance) (min_over_time(kafka_consumergroup_lag[10m])) > 1
+          and max without (instance) (max_over_time(kafka_consumergroup_current_offset[10m]))
+          == min without (instance) (min_over_time(kafka_consumergroup_current_offset[10m]))))
         for: 15m
         labels:
           severity: warning

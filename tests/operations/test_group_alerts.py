@@ -44,6 +44,8 @@ def deployment(minutes, generations, start=30):
 
 
 STANDS_STILL = {"offset": lambda at: 100 * min(at, 30), "lag": lambda at: 5 + 100 * since(30, at)}
+SCHEDULED = {"generation": lambda at: 2 * (since(30, at) // 5), "members": lambda at: int(at % 5 == 0)}
+NO_PROGRESS = {"offset": lambda at: 7, "lag": lambda at: 50}
 SILENT = {
     "healthy": {},
     "a rolling restart": {"coordinator": restarts},
@@ -68,6 +70,8 @@ SILENT = {
     | {"assigned": lambda at: int(at <= 30), "members": lambda at: int(at <= 30)},
     "a consumer that falls behind": {"lag": lambda at: 100 * at},
     "a consumer that commits every twelve minutes": {"offset": lambda at: at // 12, "lag": lambda at: 5 + at},
+    "a job that drains its topic every five minutes": SCHEDULED | {"offset": lambda at: 100 * (at // 5)},
+    "the same on an idle topic": SCHEDULED | {"offset": lambda at: 7, "lag": lambda at: 0},
     "a group that was deleted and is deployed again": {
         "generation": lambda at: 9_000 if at < 30 else deployment(40, 2)(at) - 500
     },
@@ -79,11 +83,9 @@ FIRING = {
         STUCK, 43, 48, STANDS_STILL | {"assigned": lambda at: int(at % 5 == 0)}
     ),
     "the only consumer crashes in a loop": (
-        REBALANCING, 45, 50, {"generation": lambda at: 6 * since(30, at), "members": lambda at: at % 2}
+        REBALANCING, 45, 50, NO_PROGRESS | {"generation": lambda at: 6 * since(30, at), "members": lambda at: at % 2}
     ),
-    "the same with a backoff of five minutes": (
-        REBALANCING, 60, 90, {"generation": lambda at: 2 * (since(30, at) // 5), "members": lambda at: int(at % 5 == 0)}
-    ),
+    "the same with a backoff of five minutes": (REBALANCING, 60, 90, NO_PROGRESS | SCHEDULED),
     "one of twenty crashes during a rolling restart": (
         REBALANCING, 50, 70, {"generation": lambda at: 500 + 6 * since(30, at), "coordinator": restarts}
     ),
