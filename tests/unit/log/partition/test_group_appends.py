@@ -14,6 +14,7 @@ from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.leader_appends import Run, write_run
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.partition.shared_write import MAX_BATCHES_PER_WRITE
+from odradek.log.producers.entry import VerificationGuard
 from odradek.log.producers.state import ProducerStateManager
 from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import MAX_INT32, RecordBatch
@@ -211,7 +212,7 @@ def test_a_transaction_that_continues_its_sequence_opens_as_after_all_checks(tmp
             b"v", timestamp=T0, producer_id=producer, producer_epoch=epoch, base_sequence=sequence,
             transactional=random.random() < 0.95,
         )  # fmt: skip
-        return bytes(data), guards if random.random() < 0.9 else [None, object()]
+        return bytes(data), guards if random.random() < 0.9 else [None, VerificationGuard(logs[1].producers)]
 
     for _ in range(150):
         drawn, found = [draw(producer) for producer in random.sample(range(5), 3)], []

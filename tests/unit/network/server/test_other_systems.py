@@ -31,7 +31,7 @@ def test_a_gathered_write_without_msg_more() -> None:
 @linux_only("it hides a name that only Linux has")
 def test_reads_without_a_probe_of_the_page_cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(outbox, "_probe_supported", False)
-    monkeypatch.delattr(os, "RWF_NOWAIT")
+    monkeypatch.delattr(os, "RWF_NOWAIT", raising=False)
     path = tmp_path / "file"
     path.write_bytes(b"0123456789")
     with path.open("rb") as file:
@@ -39,8 +39,15 @@ def test_reads_without_a_probe_of_the_page_cache(tmp_path: Path, monkeypatch: py
         assert outbox.read_cached(file.fileno(), 2, 3) == b"234"  # type: ignore[comparison-overlap]
 
 
+@pytest.fixture
+def probing(monkeypatch):
+    """Some builds of Python lack the flag. These tests replace the call that takes it."""
+    monkeypatch.setattr(outbox, "_probe_supported", True)
+    monkeypatch.setattr(os, "RWF_NOWAIT", 8, raising=False)
+
+
 @linux_only("RWF_NOWAIT")
-def test_a_cold_range_is_found_where_a_filter_refuses_the_probe(tmp_path, monkeypatch):
+def test_a_cold_range_is_found_where_a_filter_refuses_the_probe(tmp_path, monkeypatch, probing):
     def preadv(_fd, _buffers, position, flags):
         assert flags == os.RWF_NOWAIT
         if position >= 4096:
@@ -54,7 +61,7 @@ def test_a_cold_range_is_found_where_a_filter_refuses_the_probe(tmp_path, monkey
 
 
 @linux_only("RWF_NOWAIT")
-def test_a_file_that_never_shows_in_the_page_cache_is_sent_from_the_loop(tmp_path, monkeypatch):
+def test_a_file_that_never_shows_in_the_page_cache_is_sent_from_the_loop(tmp_path, monkeypatch, probing):
     def preadv(*_):
         raise OSError(errno.EOPNOTSUPP, "not supported")
 
