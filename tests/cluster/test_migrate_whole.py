@@ -160,6 +160,16 @@ def test_a_finish_that_has_failed_for_a_topic_is_repeated_without_an_option(fres
     assert (fresh.is_open("secret"), fresh.end("secret")) == (True, 1)
 
 
+def test_a_wildcard_grant_is_not_narrowed_for_the_sake_of_internal_topics(fresh):
+    topic = usable(fresh.old, fresh.topic())
+    commit(fresh.old, "billing", topic, 1)
+    commit(fresh.new, "other", fresh.new.create_topic(), 0)
+    usable(fresh.old, "*")
+    administer(fresh.old, "acls add --principal User:carol --topic * --operation read")
+    fresh.ok("--finish")
+    assert acls_of(fresh.new, "User:carol") == [("allow", "read", "*", "literal")]
+
+
 def test_a_refused_topic_gets_neither_acls_nor_schemas(fresh, tmp_path):
     move = fresh
     for name in ("shop.taken", "shop.good"):

@@ -79,6 +79,15 @@ def test_a_topic_goes_there_and_back_with_only_the_differences(move, configs):
     assert dict(origin_of(move.old, topic).history) == {ids[1]: (18,)}
 
 
+def test_the_way_back_drops_the_position_of_a_group_that_has_been_deleted(move):
+    topic = move.topic()
+    commit(move.old, topic, topic, 5)
+    move.ok("--topic", topic, *SWITCH)
+    administer(move.new, f"groups delete {topic}")
+    move.back.ok("--topic", topic, *SWITCH)
+    assert committed(move.old, topic, topic)[0] == -1
+
+
 def test_closing_lets_a_transaction_end(move, monkeypatch):
     topic, real = move.topic(), finishing.closing_topics
     with contextlib.ExitStack() as stack:

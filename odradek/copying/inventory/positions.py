@@ -67,6 +67,7 @@ def _left_over(plan: Plan) -> dict[Group, Positions]:
             if not group.is_share and ((ours and ours.is_refilled) or committed.get(place) == position):
                 removals.setdefault(group, {})[place] = _NONE
                 del surplus[place]
+        surplus = {at: each for at, each in surplus.items() if plan.standings[at[0]] is Standing.FILLING}
         if surplus and plan.terms.is_move and group.name not in plan.present.used_groups:
             plan.notes.append(f"only the target has positions of group {group.name} in {', '.join(_topics(surplus))}")
             plan.accept("group", group.name, "only the target has its positions", _SURPLUS)

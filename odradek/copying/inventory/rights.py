@@ -9,6 +9,7 @@ from odradek.cluster_file.edits import Phase
 from odradek.cluster_file.export import ACLS
 from odradek.cluster_file.sections.acls import AclAddition, AclRemoval, acl_drift
 from odradek.copying.inventory.plan import Plan, Standing
+from odradek.copying.topics import is_internal
 from odradek.reporting.plurals import counted, first_few
 
 _IMPLY_DESCRIBE = ("read", "write", "delete", "alter")
@@ -75,7 +76,7 @@ def _missing(plan: Plan) -> Iterator[AclRule]:
     receiving = plan.admitted if terms.is_move else set(plan.standings)
     renamed = receiving & terms.names.keys()
     staying = {*plan.wanted.names, *plan.refused} - receiving
-    guarded = staying.intersection(plan.present.names)
+    guarded = {name for name in staying.intersection(plan.present.names) if not is_internal(name)}
     withheld = []
     for rule in plan.wanted.acls | present:  # the target's own denies also follow a topic's records
         if rule.resource == "topic" and rule.permission == DENY:

@@ -200,7 +200,8 @@ def _add_offsets(plan: Plan, name: str, theirs: TopicState, ours: TopicState | N
             text = f"{name}-{number} has {text} on the target, instead of {there[0]} to {there[1]}"
             if own and own[0] > there[0]:
                 text += "; delete the topic there to get its first records again"
-                plan.notes.append(f"{name}-{number} begins at offset {own[0]} on the target, and so cannot be opened")
+                late = f"{name}-{number} begins at offset {own[0]} on the target"
+                plan.notes.append(f"{late}, and so cannot be opened until you delete the topic there")
             plan.hold([name], text)
     if plan.standings[name] is not Standing.FILLING:
         plan.hold([name], "it is not being filled on the target")
