@@ -22,13 +22,12 @@ from benchmarks.failures.many_partitions.trial import BROKERS, create_quiet
 from benchmarks.latency.ordinary.sides import variant_named
 from benchmarks.method.clusters import comparable_cluster
 from benchmarks.method.targets import start_zookeeper
-from odradek.client.admin.topics import create_topic
 from tests.support.cluster import SYNCS, Cluster
 from tests.support.disks import counted_syncs
 from tests.support.releases import run_from
 from tests.support.replication import wait_in_sync
 
-_TOPIC = "many"
+_TOPIC_PARTITIONS = 200
 _LIMIT_S = 600
 _NO_SYNCS = dict.fromkeys(SYNCS, "false")
 
@@ -47,19 +46,21 @@ def _cluster(tree: Path, brokers: int, settings: dict[str, str], directory: Path
         yield cluster
 
 
-def _write(cluster: Cluster, partitions: int) -> None:
+def _write(cluster: Cluster, topics: dict[str, int]) -> None:
     errors: list[object] = []
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "log_level": 0, "linger.ms": 100})
-    for partition in range(partitions):
-        producer.produce(_TOPIC, b"record", partition=partition, on_delivery=lambda error, _: errors.append(error))
+    for topic, size in topics.items():
+        for partition in range(size):
+            producer.produce(topic, b"record", partition=partition, on_delivery=lambda error, _: errors.append(error))
     if producer.flush(_LIMIT_S) or any(errors):
         raise RuntimeError("the broker has not taken all records")
 
 
-def count_syncs(tree: Path, partitions: int, directory: Path) -> dict[str, int]:
-    """The syncs of each step in the life of a lone broker."""
+def count_syncs(tree: Path, partitions: int, directory: Path, *, kills: bool) -> dict[str, int]:
+    """The syncs of each step in the life of a lone broker, which is stopped or killed in between."""
+    topics = {f"from-{at}": min(_TOPIC_PARTITIONS, partitions - at) for at in range(0, partitions, _TOPIC_PARTITIONS)}
     with _cluster(tree, 1, dict(SYNCS), directory) as cluster:
-        (broker,), write = cluster.brokers, partial(_write, cluster, partitions)
+        (broker,), write = cluster.brokers, partial(_write, cluster, topics)
         so_far = counted_syncs(broker.directory / "syncs", broker.environment)
 
         def count(step: Callable[[], object]) -> int:
@@ -68,21 +69,22 @@ def count_syncs(tree: Path, partitions: int, directory: Path) -> dict[str, int]:
             return so_far() - before
 
         def create() -> None:
-            with cluster.client() as client:
-                create_topic(client, _TOPIC, partitions, 1)
-            cluster.wait_topic(_TOPIC, partitions)
+            for topic, size in topics.items():
+                cluster.create_topic(topic, partitions=size, replication_factor=1)
             write()
 
         def restart() -> None:
             broker.start()
             cluster.wait_ready()
-            wait_in_sync(cluster, _TOPIC)
+            for topic in topics:
+                wait_in_sync(cluster, topic)
 
         cluster.start()
         counts = {"Syncs for the creation, and a first write to each": count(create)}
-        broker.kill()
-        restart()
-        counts["Syncs for the first writes after kill -9"] = count(write)
+        if kills:
+            broker.kill()
+            restart()
+            return {"Syncs for the first writes after kill -9": count(write)}
         write()
         counts["Syncs for a clean stop"] = count(broker.stop)
         restart()
@@ -105,9 +107,11 @@ def time_stop(tree: Path, partitions: int, settings: dict[str, str], directory: 
 
 
 def measure(side: str, options: argparse.Namespace, directory: Path) -> dict[str, str]:
-    tree, found = variant_named(side, directory).tree, {}
-    if options.partitions:
-        found = {step: f"{count:,}" for step, count in count_syncs(tree, options.partitions, directory).items()}
+    tree = variant_named(side, directory).tree
+    found: dict[str, str] = {}
+    for kills in (False, True) if options.partitions else ():
+        counts = count_syncs(tree, options.partitions, directory, kills=kills)
+        found |= {step: f"{count:,}" for step, count in counts.items()}
     for kind, settings in (("with", dict(SYNCS)), ("without", _NO_SYNCS)) if options.stop_partitions else ():
         found[f"A planned stop {kind} syncs"] = f"{time_stop(tree, options.stop_partitions, settings, directory):.1f} s"
     return found
