@@ -91,6 +91,8 @@ class DirectoryFiles:
         self.high_watermarks = OffsetCheckpoint(os.path.join(path, HIGH_WATERMARK_CHECKPOINT), path)
         self.waiting: set[TopicPartition] = set()
         """The logs that are not open, since there is no room for their recovery. Lock-free: single operations."""
+        self.keeps_journal = False
+        """Whether an earlier run's journal is kept for such logs. The others' links must then go on explaining it."""
         self.stored_recovery_points = StoredOffsets(self.recovery_points, self.waiting)
         self.stored_log_starts = StoredOffsets(self.log_start_offsets, self.waiting)
         self.had_clean_shutdown = False

@@ -187,7 +187,7 @@ class LogManager:
             replay = replay_journal(log_dir, settings.recovery_threads_per_dir)
             self._openers[path], head = WaitingLogs(log_dir, replay, self._open_found), replay.head
             if not settings.has_journals:
-                if replay.is_done:
+                if not log_dir.keeps_journal:
                     remove_journal(path)
             elif replay.is_short:
                 warn_of_no_journal(path, "use", "the disk is full")

@@ -19,6 +19,7 @@ from odradek.log.recovery.journal_replay import Replay
 from odradek.log.recovery.loader import LoadOptions
 from odradek.log.recovery.room import CHECKPOINT_BYTES, is_lack_of_room
 from odradek.log.topic_partition import TopicPartition
+from odradek.platform.disk import watched
 from odradek.reporting.plurals import counted, first_few
 
 logger = logging.getLogger("log.management.waiting_logs")
@@ -44,20 +45,25 @@ class WaitingLogs:
         self._replay = replay
         self._open_log = open_log
         self._attempts: dict[TopicPartition, _Attempt] = {}
+        self._changed: set[str] = set()
         self._retries = 0
 
     def open(self, directory: str, options: LoadOptions) -> PartitionLog | None:
-        """Open a log, or return None if it has to wait. Raises what `open_log` raises for other reasons."""
+        """Open a log, or return None if it has to wait. Raises what `open_log` raises for other reasons.
+
+        One that has been changed or removed meanwhile goes on waiting, since only a start records a loss.
+        """
         tp, kind = parse_dir_name(os.path.basename(directory))
         if kind is not DirectoryKind.CURRENT:
             return self._open_log(directory, options)
         free = 0
         try:
             free = self._replay.room.free()
-            self._replay.catch_up(directory)
-            if not options.clean:
-                self._replay.room.require()
-            return self._open_log(directory, options)
+            if watched(os.path.isdir, directory) and self._replay.catch_up(directory):
+                if not options.clean:
+                    self._replay.room.require()
+                return self._open_log(directory, options)
+            self._report_change(directory)
         except (OSError, StorageError) as error:
             if not (is_lack_of_room(error) and self._log_dir.is_online):
                 raise
@@ -65,6 +71,15 @@ class WaitingLogs:
         self._attempts[tp] = _Attempt(directory, again, free)
         self._log_dir.waiting.add(tp)
         return None
+
+    def _report_change(self, directory: str) -> None:
+        if directory not in self._changed:
+            self._changed.add(directory)
+            logger.error(
+                "%s was changed or removed while it waited for room, and stays offline. Put it back as it was, or "
+                "restart the broker to go on with what is there",
+                directory,
+            )
 
     def announce(self) -> None:
         if waiting := sorted(self._log_dir.waiting):

@@ -13,6 +13,7 @@ from odradek.log.files.checkpoint import fsync_directory, write_recorded_start
 from odradek.log.files.missing_front import NO_FRONT, write_missing_front
 from odradek.log.files.names import parse_dir_name
 from odradek.log.files.partition_metadata import PartitionMetadataFile
+from odradek.log.journal.link import LINK_FILE
 from odradek.log.partition.journaling import LogJournaling
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT
 from odradek.log.partition.start.value import Stored
@@ -261,14 +262,17 @@ class LogDurability(LogJournaling):
             self.local.close_handles()
 
     def delete(self) -> None:
-        """Remove the partition directory with everything in it."""
+        """Remove the partition directory with everything in it. Beside a kept journal, its link stays."""
         journal = self.env.journals.get(self.parent_dir)
         if journal is not None and journal.holds(self):
             journal.empty()  # the records must not outlast their directory, whose link explains them to a replay
         with self.lock, self.io(f"deleting {self.directory}"), self.files_lock:
             self.offline = True
             self.local.changes.announce()
-            self.local.delete_directory()
+            if self.link is not None and self.local.log_dir.keeps_journal:
+                self.local.delete_all_but(LINK_FILE)
+            else:
+                self.local.delete_directory()
         # Nothing is written any more. The log and its epochs know each other: thirty objects that would wait for a
         # garbage collection, which come minutes apart, and hours for what has seen two of them.
         self.leader_epoch_cache.defer = _nothing_to_write

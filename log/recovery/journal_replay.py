@@ -161,11 +161,6 @@ class Replay:
         self._finish: Callable[[], None] = lambda: None
         self._lock = TracedLock()
 
-    @property
-    def is_done(self) -> bool:
-        """Whether no log needs the journal any more."""
-        return not self._waiting
-
     def run(self, map_logs: Map) -> None:
         """Apply the pieces of each log that has room. `map_logs` may call its function on several threads."""
         path, directories = self._log_dir.path, self._log_dir.partition_directories()
@@ -199,20 +194,26 @@ class Replay:
         if not self._waiting:
             self._finish()
             return
-        self.is_short = True
+        self.is_short = self._log_dir.keeps_journal = True
         for directory in (each for each in directories if each not in self._waiting):
             _sync_link(directory)
 
-    def catch_up(self, directory: str) -> None:
-        """Apply the pieces of a log that has had no room, if it is one. After the last, the journal is freed."""
+    def catch_up(self, directory: str) -> bool:
+        """Apply the pieces of a log that has had no room, if it is one. After the last, the journal is freed.
+
+        Returns False if they no longer fit. The journal is then kept for the next start, which records the loss.
+        """
         if (log := self._waiting.get(directory)) is None:
-            return
+            return True
         with self._lock:
-            self._apply(log)
+            if not (self._apply(log) or self._is_damaged):  # that loss is recorded already
+                return False
             _sync_link(directory)
             del self._waiting[directory]
             if not self._waiting:
                 self._finish()
+                self._log_dir.keeps_journal = False
+        return True
 
     def _make_room(self, content: Content, plan: ReplayPlan, logs: int) -> None:
         """Have the journal give up its unused blocks if the disk cannot hold what this start has to write."""

@@ -58,7 +58,7 @@ from odradek.log.recovery.after_crash import batch_epochs, correct_epochs, resto
 from odradek.log.recovery.load_checks import LoadChecks, lacks_index
 from odradek.log.recovery.lost_ends import is_lost_end, unsynced_from
 from odradek.log.recovery.rebuild_marker import begin_rebuild, discard_rebuild, end_rebuild, is_rebuild_marker
-from odradek.log.recovery.unsynced import keep_link, rewrite_unsynced
+from odradek.log.recovery.unsynced import hold_link, keep_link, rewrite_unsynced
 from odradek.log.segments.collection import LogSegments
 from odradek.log.segments.file_records import FileRecords
 from odradek.log.segments.segment import LogSegment, SegmentOffsetOverflowError
@@ -146,6 +146,8 @@ def open_log(
         rewrite_unsynced(log)
     elif loader.has_link and not (is_deleting or loader.has_swapped):
         keep_link(log)
+    if local.log_dir.keeps_journal:
+        hold_link(log)
     if log.link is None and loader.has_link:
         unlink_if_exists(os.path.join(directory, LINK_FILE))
     if log.start.passed and kind is DirectoryKind.CURRENT and env.records_starts:

@@ -30,6 +30,18 @@ def keep_link(log: PartitionLog) -> None:
         log.local.note_durable_names()
 
 
+def hold_link(log: PartitionLog) -> None:
+    """Go on with a link that explains replayed pieces of a kept journal, whatever happens to their records.
+
+    An open link's pieces did not fit. It is dropped, so that the next start reports them too. Raises `OSError`.
+    """
+    link = read_link(log.directory)
+    if link is not None and link.log_id and not link.is_open:
+        log.link = link if log.is_deleting else link._replace(synced_offset=log.local.synced.message_offset)
+        if (has_gap := log.gap_offset is not None) or log.link != link:
+            write_link(log.directory, log.link, sync=has_gap)
+
+
 def _put_link(log: PartitionLog, found: JournalLink | None, *, sync: bool = False) -> None:
     """Have the link say that the whole log is synced, and that it has no term."""
     log.link = JournalLink(log.log_end_offset)

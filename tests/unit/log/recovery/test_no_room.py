@@ -128,3 +128,65 @@ def test_a_journal_gives_up_only_its_unused_blocks_and_gets_them_back(tmp_path, 
     machine = Machine(tmp_path)
     machine.manager.maintenance.empty_journal(str(log_dir))
     assert (journal.stat().st_blocks >= blocks, values(machine, A0)) == (True, VALUES)
+
+
+@pytest.fixture
+def waiting(tmp_path, log_dir):
+    """A machine on which `A0` has had no room. It has room now, but has not retried."""
+    with pytest.MonkeyPatch.context() as patch:
+        refuse(patch, ".log")
+        return Machine(tmp_path)
+
+
+@pytest.mark.parametrize("change", ["shortened", "moved"])
+def test_a_log_that_is_changed_while_it_waits_stays_offline_and_is_reported(tmp_path, log_dir, waiting, change, caplog):
+    directory = log_dir / str(A0)
+    os.truncate(directory / SEGMENT, 0) if change == "shortened" else directory.rename(tmp_path / "elsewhere")
+    assert [retried(waiting.manager, log_dir) for _ in range(2)] == [[], []]
+    assert (waiting.manager.waiting(), waiting.failed, directory.exists()) == ({A0}, [], change == "shortened")
+    assert caplog.text.count("changed or removed while it waited") == 1
+    waiting.kill()
+    Machine(tmp_path)
+    assert f"Acknowledged records may be missing from 1 log ({A0})" in caplog.text
+    assert VALUES[-1] in (log_dir / "journal-0.salvaged").read_bytes()
+
+
+def test_a_log_that_is_moved_while_it_waits_for_its_recovery_is_not_replaced_and_may_return(tmp_path, log_dir):
+    with pytest.MonkeyPatch.context() as patch:
+        refuse(patch, ".snapshot")
+        machine = Machine(tmp_path)
+    moved = (log_dir / str(A0)).rename(tmp_path / "elsewhere")
+    assert retried(machine.manager, log_dir) == []
+    moved.rename(log_dir / str(A0))
+    assert (len(retried(machine.manager, log_dir)), values(machine, A0)) == (1, VALUES)
+
+
+@pytest.mark.parametrize("change", ["truncated", "started over", "deleted"])
+@pytest.mark.parametrize("starts_without_room", [0, 1])
+def test_a_change_of_another_log_is_no_loss_to_a_kept_journal(tmp_path, log_dir, waiting, change, starts_without_room):
+    if change == "deleted":
+        waiting.manager.async_delete(A1)
+    elif change == "truncated":
+        waiting.manager.truncate_to({A1: 1})
+    else:
+        waiting.manager.truncate_fully_and_start_at(A1, 9)
+    waiting.tick(10)
+    assert change != "deleted" or not list(log_dir.glob(f"{A1}*/*.log"))
+    waiting.kill()
+    for _ in range(starts_without_room):
+        with pytest.MonkeyPatch.context() as patch:
+            refuse(patch, ".log")
+            (machine := Machine(tmp_path)).tick(10)
+            machine.kill()
+    (machine := Machine(tmp_path)).tick(10)
+    assert (values(machine, A0), [*log_dir.glob("journal-*"), *log_dir.glob("*-delete")]) == (VALUES, [])
+    assert change == "deleted" or values(machine, A1) == VALUES[: change == "truncated"]
+
+
+def test_a_log_that_did_not_fit_is_still_reported_after_a_restart_of_a_kept_journal(tmp_path, log_dir, caplog):
+    os.truncate(log_dir / str(A1) / SEGMENT, 0)
+    with pytest.MonkeyPatch.context() as patch:
+        refuse(patch, ".log")
+        Machine(tmp_path).kill()
+    Machine(tmp_path)
+    assert f"Acknowledged records may be missing from 1 log ({A1})" in caplog.text
