@@ -71,19 +71,40 @@ def _error_form(call: Call[ProduceRequest], code: ErrorCode, message: str | None
 
 @api(ApiKey.PRODUCE, versions=(0, 13), audit=None, kafka4_from=12, error_form=_error_form, is_grouped=True)
 def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Admission:
-    clock, replicas = broker.clock, broker.replica_manager
-    last = broker.routes
+    """Admit a group of requests, and return the work that appends them and the requests that have to wait."""
+    unfinished: Unfinished = []
+    scans = _scans_for(broker, budget)
+    admitted = _admit_each(broker, scans, budget, requests, unfinished)
+
+    broker.replica_manager.drains.admitted.update(admitted)  # a drain then either stops them at the gate or awaits them
+    if (gate := gate_of(broker)) is not None:
+        admitted = _pass_gate(broker, gate, admitted, unfinished)
+    if any(map(has_more, admitted)) and not budget.may_block:
+        _read_ahead(broker, scans, budget, gate, admitted)
+
+    # `Appends.serve` writes each partition's batches to its log, and responds once the in-sync replicas have them.
+    return unfinished, Appends(broker, budget, admitted) if admitted else None
+
+
+def _scans_for(broker: BrokerContext, budget: Budget) -> Scans:
+    """Return what finds each batch's partition and validates the batch, within the turn's limits."""
+    clock, last = broker.clock, broker.routes
     routes = broker.routes = last.current() if last else Routes(broker.metadata_cache, broker.replica_manager)
-    work = checks.Budget(
+    limits = checks.Budget(
         clock.wall_ms(), clock.monotonic_ns, budget.turn_rebuilt_bytes, budget.turn_expanded_bytes, budget.batch_bytes
     )
-    scans = Scans(routes, work, budget.may_block)
+    return Scans(routes, limits, budget.may_block)
+
+
+def _admit_each(
+    broker: BrokerContext, scans: Scans, budget: Budget, requests: list[Request], unfinished: Unfinished
+) -> list[Produce]:
+    """Parse, authorize and validate the requests. Those that wait or cost too much are added to `unfinished`."""
     admitted: list[Produce] = []
-    unfinished: Unfinished = []
     for request in requests:
         try:
             produce = admit(broker, scans, budget, request)
-            if produce.has_failed and (cause := wait_for_partitions(broker, routes, produce)):
+            if produce.has_failed and (cause := wait_for_partitions(broker, scans.routes, produce)):
                 produce.keep_within_its_size()
                 unfinished.append((request, cause))
             elif not produce.costly:
@@ -97,18 +118,11 @@ def handle(broker: BrokerContext, requests: list[Request], budget: Budget) -> Ad
             unfinished.append((request, TOO_COSTLY))
         except Exception as error:
             fail_request(request, broker, error)
-
-    replicas.drains.admitted.update(admitted)  # first, so that a drain either stops them at the gate or awaits them
-    if (gate := gate_of(broker)) is not None:
-        admitted = _pass_gate(broker, gate, admitted, unfinished)
-    if any(map(has_more, admitted)) and not budget.may_block:
-        admit_next = partial(_admit_successor, partial(admit, broker, scans, budget), gate)
-        broker.read_ahead.gather(admitted, partial(terms_if_certain, broker), admit_next)
-    return unfinished, Appends(broker, budget, admitted) if admitted else None
+    return admitted
 
 
 def _pass_gate(broker: BrokerContext, gate: Gate, admitted: list[Produce], unfinished: Unfinished) -> list[Produce]:
-    """Returns the requests that pass, and adds those that wait to `unfinished`."""
+    """Return the requests that no drain or isolation holds, and add the others to `unfinished`."""
     passed = []
     for produce in admitted:
         try:
@@ -121,6 +135,14 @@ def _pass_gate(broker: BrokerContext, gate: Gate, admitted: list[Produce], unfin
             fail_request(produce.request, broker, error)
         broker.replica_manager.drains.admitted.discard(produce)
     return passed
+
+
+def _read_ahead(
+    broker: BrokerContext, scans: Scans, budget: Budget, gate: Gate | None, admitted: list[Produce]
+) -> None:
+    """Add the requests that follow these on their connections, so that they share the write."""
+    admit_next = partial(_admit_successor, partial(admit, broker, scans, budget), gate)
+    broker.read_ahead.gather(admitted, partial(terms_if_certain, broker), admit_next)
 
 
 def _admit_successor(
