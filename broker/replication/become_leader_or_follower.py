@@ -181,7 +181,7 @@ class RoleChanges:
                 if (partition := manager.partitions.get(tp)) is not None:
                     if state.leader_epoch >= partition.leader_epoch:
                         partition.replica.take(self._told(partition, state, takes_reports))
-                    was_missing = partition.replica.only_copy is not OnlyCopy.UNAFFECTED
+                    was_missing = partition.replica.state.only_copy is not OnlyCopy.UNAFFECTED
                     if isinstance(change, _Change) and self._withholds(part, change):
                         change, was_missing = ErrorCode.NONE, True
                     if takes_reports and (len(state.replicas) > 1 or was_missing or tp in manager.returning):
@@ -210,11 +210,11 @@ class RoleChanges:
         """Whether the replica neither leads nor follows, because an empty log could replace the only copy."""
         partition, state, _ = change
         replica, found = partition.replica, only_copies.judge(partition, state, takes_reports=part.takes_reports)
-        if found is OnlyCopy.MISSING and replica.only_copy is not OnlyCopy.MISSING:
+        if found is OnlyCopy.MISSING and replica.state.only_copy is not OnlyCopy.MISSING:
             part.missing.append(partition.topic_partition)
         if found is OnlyCopy.UNDECIDED and state.leader == NO_LEADER:
             replica.take(events.LeaderGone(state.leader_epoch, 0))  # as a candidate, it reports only once
-        replica.only_copy = found
+        replica.take(events.OnlyCopyJudged(found))
         return found is not OnlyCopy.UNAFFECTED
 
     def _finish(self, part: _Part) -> None:

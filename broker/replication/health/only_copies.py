@@ -12,6 +12,7 @@ from collections.abc import Iterable, Sequence
 
 from odradek.broker.cluster.metadata_cache import NO_LEADER, MetadataSnapshot
 from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.replica.events import OnlyCopyJudged
 from odradek.broker.replication.replica.state import OnlyCopy
 from odradek.controller.topic_names import TRANSACTION_TOPIC
 from odradek.log.config import LogConfig
@@ -31,11 +32,11 @@ def judge(partition: Partition, state: LeaderAndIsrPartitionState, *, takes_repo
     Returns `UNAFFECTED` if it need not. Call it once the replica has been told `state`.
     """
     replica, logs, me = partition.replica, partition.environment.log_manager, partition.environment.broker_id
-    if replica.state.doubt is not Doubt.LOST or replica.only_copy is OnlyCopy.GIVEN_UP:
+    if replica.state.doubt is not Doubt.LOST or replica.state.only_copy is OnlyCopy.GIVEN_UP:
         return OnlyCopy.UNAFFECTED
     if logs.get_log(partition.topic_partition) is not None:
         return OnlyCopy.UNAFFECTED
-    if logs.offline_log_dirs and replica.only_copy is OnlyCopy.UNAFFECTED:
+    if logs.offline_log_dirs and replica.state.only_copy is OnlyCopy.UNAFFECTED:
         return OnlyCopy.UNAFFECTED  # no log is created then either, and the controller hears of a storage error
     guidance, is_guarded = carried(state, Guidance) or Guidance(), replica.state.guidance.is_guarded
     if guidance.is_chosen or _may_start_empty(partition):
@@ -73,14 +74,16 @@ def announce(missing: Sequence[TopicPartition]) -> None:
 def without_logs(partitions: Iterable[Partition], snapshot: MetadataSnapshot) -> list[Partition]:
     """The replicas whose log is missing and that no other can stand in for, until they have an empty log."""
     lost = {tp for tp, standing in snapshot.standings.items() if standing.is_lost}
-    lacking = (each for each in partitions if each.replica.only_copy is not OnlyCopy.UNAFFECTED)
+    verdicts = ((each, each.replica.state.only_copy) for each in partitions)
     return [
-        each for each in lacking if each.replica.only_copy is not OnlyCopy.UNDECIDED or each.topic_partition in lost
+        each
+        for each, verdict in verdicts
+        if verdict is not OnlyCopy.UNAFFECTED and (verdict is not OnlyCopy.UNDECIDED or each.topic_partition in lost)
     ]
 
 
 def give_up(partitions: Iterable[Partition]) -> None:
     """Lets these replicas create empty logs at the next LeaderAndIsr request. Call it under the state change lock."""
-    for each in (it for it in partitions if it.replica.only_copy is not OnlyCopy.UNAFFECTED):
+    for each in (it for it in partitions if it.replica.state.only_copy is not OnlyCopy.UNAFFECTED):
         logger.warning("%s: its records are given up, and it starts with an empty log", each.topic_partition)
-        each.replica.only_copy = OnlyCopy.GIVEN_UP
+        each.replica.take(OnlyCopyJudged(OnlyCopy.GIVEN_UP))

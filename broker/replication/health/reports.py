@@ -85,8 +85,8 @@ def _report(partition: Partition) -> Report:
     report = Report(topic=topic, partition=number, leader_epoch=own.told_epoch, doubt=Doubt.LOST)
     report.resigns, report.history = resigns(own), own.history
     if log is None:
-        report.lacks_only_copy = partition.replica.only_copy is OnlyCopy.MISSING
-        report.lacks_log = partition.replica.only_copy is OnlyCopy.UNDECIDED
+        report.lacks_only_copy = partition.replica.state.only_copy is OnlyCopy.MISSING
+        report.lacks_log = partition.replica.state.only_copy is OnlyCopy.UNDECIDED
         report.resigns |= report.lacks_log and own.is_in_isr
         return report
     start, end = log.log_start_offset, log.log_end_offset

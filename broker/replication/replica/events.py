@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import NamedTuple
 
-from odradek.broker.replication.replica.state import StoreWait
+from odradek.broker.replication.replica.state import OnlyCopy, StoreWait
 from odradek.controller.elections.quorum import Machines
 from odradek.network.protocol.replica_tags import Doubt, Guidance, History
 
@@ -110,6 +110,12 @@ class Fetched(NamedTuple):
     """It has appended records of a leader."""
 
 
+class OnlyCopyJudged(NamedTuple):
+    """The broker or its operator has decided whether a replica without a log may create an empty one."""
+
+    verdict: OnlyCopy
+
+
 class StoreCompared(NamedTuple):
     """The leader has compared its log with the remote store. `wait` says how long it still waits."""
 
@@ -154,5 +160,5 @@ class DrainEnded(NamedTuple):
 Event = (
     Started | Told | Leads | Follows | LeaderGone | Cleared | IsrChanged | IsrCommitted | LostRecords | DamageFound
     | Disputes | HistoryFound | Fetched | StoreCompared | StoreAdopted | EpochNeeded | AppendsFenced
-    | DrainBegun | Chosen | DrainEnded
+    | OnlyCopyJudged | DrainBegun | Chosen | DrainEnded
 )  # fmt: skip

@@ -9,114 +9,39 @@ No effect touches a disk or the partition's lock. So events take effect at once 
 from __future__ import annotations
 
 import logging
-import os
 import threading
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from odradek.broker.cluster.metadata_cache import NO_LEADER
 from odradek.broker.replication.replica import events
+from odradek.broker.replication.replica.acknowledged import Acknowledged
 from odradek.broker.replication.replica.events import Event, Finding
 from odradek.broker.replication.replica.state import (
     Dispute,
     Drain,
     IsrMembership,
-    OnlyCopy,
     ReplicaState,
     Role,
     StoreWait,
     may_serve,
 )
-from odradek.log.files.checkpoint import fsync_directory
-from odradek.log.files.handles import unlink_if_exists
 from odradek.log.partition.local.changes import UNWATCHED, Changes
-from odradek.log.partition.partition_log import PartitionLog
 from odradek.network.protocol.replica_tags import Doubt, History
-from odradek.platform.disk import watched
 from odradek.platform.interning import interned
 
 logger = logging.getLogger("broker.replication.replica.machine")
-
-MARKER = "unreplicated-records"
 
 _WAIT_BY_DOUBT = {Doubt.NONE: StoreWait.NONE, Doubt.UNSURE: StoreWait.BRIEF, Doubt.LOST: StoreWait.UNTIL_COMPARED}
 
 Row = dict[type, tuple[Role, Callable[[ReplicaState, Any], ReplicaState]]]
 
-_UNSEEN = events.DrainBegun, events.Chosen, events.DrainEnded
+_UNSEEN = events.DrainBegun, events.Chosen, events.DrainEnded, events.OnlyCopyJudged
 """A fetch observes these only if they hand the partition over. Otherwise its reader need not look again."""
 
 _CHANGING = threading.Lock()
 """For all replicas: a transition waits for nothing."""
-
-
-class Acknowledged:
-    """The records that a leader has acknowledged without waiting for its followers.
-
-    It is used under the partition's lock. Methods that take a log raise `StorageError`.
-
-    Another leader may lack these records. While the ISR is smaller than `min.insync.replicas`, they stay uncommitted
-    for as long as that lasts, so an empty file in the partition's directory says that the log has such records. A
-    truncation then sets them aside, also after a kill.
-    """
-
-    __slots__ = ("_marked_in", "end", "exposed_end")
-
-    def __init__(self) -> None:
-        self.end = 0
-        """The offset after the last record that it has acknowledged without waiting for the followers."""
-        self.exposed_end = 0
-        """The same for those that were acknowledged below `min.insync.replicas`."""
-        self._marked_in: str | None = None
-
-    def load(self, log: PartitionLog) -> None:
-        if watched(os.path.exists, os.path.join(log.directory, MARKER)):
-            self.exposed_end, self._marked_in = log.log_end_offset, log.directory
-
-    def mark(self, log: PartitionLog) -> None:
-        """Create the file `unreplicated-records`, before an append below `min.insync.replicas`."""
-        if self._marked_in != log.directory:
-            try:
-                watched(Path.touch, Path(log.directory, MARKER))
-            except OSError as error:
-                raise log.access_error(f"marking unreplicated records of {log.topic_partition}", error) from error
-            self._marked_in = log.directory
-            log.env.schedule_in(log.parent_dir, "sync-marker", partial(_sync, log.directory))
-
-    def note_append(self, log: PartitionLog, *, is_exposed: bool) -> None:
-        self.end = log.log_end_offset
-        if is_exposed:
-            self.exposed_end = self.end
-
-    def note_cut(self, offset: int) -> None:
-        self.end, self.exposed_end = min(self.end, offset), min(self.exposed_end, offset)
-
-    @property
-    def is_marked(self) -> bool:
-        return self._marked_in is not None
-
-    def tidy(self, log: PartitionLog, *, is_below_min_isr: bool) -> None:
-        """Have the file exactly while there are such records, also after the ISR has shrunk or the log has moved."""
-        if is_below_min_isr:
-            self.exposed_end = max(self.exposed_end, self.end)
-        if self.exposed_end > log.high_watermark:
-            self.mark(log)
-        elif self._marked_in is not None:
-            with log.io(f"removing the mark of unreplicated records of {log.topic_partition}"):
-                unlink_if_exists(os.path.join(log.directory, MARKER))
-            self._marked_in = None
-
-
-def _sync(directory: str) -> None:
-    """Sync a directory, and ignore a failure.
-
-    The log may have moved or gone, and its own writes report a failure of the disk.
-    """
-    with suppress(OSError):
-        fsync_directory(directory)
 
 
 def _told(state: ReplicaState, told: events.Told) -> ReplicaState:
@@ -236,6 +161,7 @@ def _row(role: Role, own: dict[type, Callable[[ReplicaState, Any], ReplicaState]
         events.Told: (role, _told),
         events.IsrChanged: (role, _isr_changed),
         events.LostRecords: (role, _lose),
+        events.OnlyCopyJudged: (role, lambda state, event: state._replace(only_copy=event.verdict)),
         events.DrainEnded: (role, _end_drain),
         events.AppendsFenced: (role, lambda state, event: state._replace(fence=event.fence)),
         **{event: (role, effect) for event, effect in own.items()},
@@ -282,16 +208,13 @@ class Replica:
     """
 
     __slots__ = (
-        "_changes", "_name", "acknowledged", "is_leader", "leader_epoch", "may_serve", "only_copy", "state",
-        "takes_writes",
+        "_changes", "_name", "acknowledged", "is_leader", "leader_epoch", "may_serve", "state", "takes_writes",
     )  # fmt: skip
 
     def __init__(self, name: object, changes: Changes = UNWATCHED) -> None:
         """`name` stands for the partition in the broker's log."""
         self._name, self._changes = name, changes
         self.acknowledged = Acknowledged()
-        self.only_copy = OnlyCopy.UNAFFECTED
-        """This is set under the state change lock, and decides whether the replica takes a role at all."""
         self._set(interned(ReplicaState()))
 
     def take(self, event: Event) -> ReplicaState:

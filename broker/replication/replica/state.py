@@ -113,6 +113,10 @@ class ReplicaState(NamedTuple):
     # Of a leader or its successor.
     drain: Drain = Drain.NONE
 
+    # Of a replica whose log is missing.
+    only_copy: OnlyCopy = OnlyCopy.UNAFFECTED
+    """The worst degree of doubt. It decides whether the replica takes a role at all."""
+
     @property
     def is_in_isr(self) -> bool:
         return self.membership is IsrMembership.IN

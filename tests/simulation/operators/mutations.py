@@ -5,7 +5,7 @@ from __future__ import annotations
 from odradek.broker.replication.follower.truncation.decision import Truncation
 from odradek.broker.replication.health import doubts
 from odradek.broker.replication.repair import repairs
-from odradek.broker.replication.replica.machine import Acknowledged
+from odradek.broker.replication.replica.acknowledged import Acknowledged
 from odradek.controller.elections.eligibility import Ballot, Verdict
 from odradek.log.cleaner.transactions import CleanedTransactions
 from tests.simulation.invariants import Invariant

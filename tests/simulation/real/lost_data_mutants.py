@@ -11,7 +11,7 @@ from odradek.broker.replication.follower.truncation.decision import Truncation
 from odradek.broker.replication.follower.truncation.starts import FollowerCuts
 from odradek.broker.replication.health import doubts, last_run, only_copies
 from odradek.broker.replication.leader import isr_changes as changes
-from odradek.broker.replication.replica.machine import Acknowledged
+from odradek.broker.replication.replica.acknowledged import Acknowledged
 from odradek.broker.replication.replica.state import OnlyCopy
 from odradek.broker.replication.replica.syncs import LeaderSyncs
 from odradek.controller.elections import ballots

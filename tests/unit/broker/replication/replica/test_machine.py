@@ -15,6 +15,7 @@ from odradek.broker.replication.replica.state import (
     Dispute,
     Drain,
     IsrMembership,
+    OnlyCopy,
     ReplicaState,
     Role,
     StoreWait,
@@ -55,7 +56,7 @@ EVENTS = [
         e.Disputes(3, 8),
         e.Fetched(),
     ),
-    *(e.StoreAdopted(20), e.EpochNeeded(99), e.AppendsFenced(3)),
+    *(e.StoreAdopted(20), e.EpochNeeded(99), e.AppendsFenced(3), e.OnlyCopyJudged(OnlyCopy.MISSING)),
 ]
 ROLES = {e.Leads: Role.LEADER, e.Follows: Role.FOLLOWER, e.LeaderGone: Role.CANDIDATE, e.Cleared: Role.NONE}
 ROLE = "role leader_id leader_epoch drain"
@@ -77,6 +78,7 @@ MAY_CHANGE = {
     e.StoreAdopted: "led_from",
     e.EpochNeeded: "wanted_epoch",
     e.AppendsFenced: "fence",
+    e.OnlyCopyJudged: "only_copy",
     e.DrainBegun: "drain",
     e.Chosen: "drain",
     e.DrainEnded: "drain",
