@@ -93,6 +93,24 @@ def test_live_skips_to_the_newest_records(visit, cluster):
     expect(newest(page)).to_have_text("19799")
 
 
+def test_live_catches_up_between_bursts(visit, cluster):
+    topic = topic_with(cluster, [b"first"])
+    page = visit.open(f"/records?topic={topic}&live=1&record=0-0")
+    write(cluster, topic, [b"v"] * 1000)
+    expect(page.locator(".said-found")).to_contain_text("it is 1,000 offsets behind")
+    polls = []
+
+    def burst_before_every_other(route):
+        polls.append(route.request.post_data_json["limit"])
+        if polls[-1] == 200 and polls.count(200) in (2, 4):
+            write(cluster, topic, [b"v"] * 200)
+        route.continue_()
+
+    page.route("**/api/records", burst_before_every_other)
+    button(page, "Go on").click()
+    expect(page.locator(".said-found")).to_have_text("1,401 records of 1,401 offsets")
+
+
 @pytest.mark.parametrize("query", ["start=first", "text=v"])
 def test_live_that_skips_nothing_says_how_far_behind_it_is(visit, cluster, query):
     topic = topic_with(cluster, [b"v"])

@@ -14,6 +14,7 @@ from playwright.sync_api import expect
 
 from odradek.dev.ports import free_ports
 from tests.console.content import HARM
+from tests.console.steps import topic_with
 from tests.console.test_records import SCHEMA, shown
 from tests.console.visit import Visit
 from tests.support.cluster import Cluster, running_cluster
@@ -103,8 +104,26 @@ def test_protobuf_json_schema_and_data_without_a_schema(visit: Visit) -> None:
     assert [row[4] for row in found[:3]] == ['{"page": "/home"}', json.dumps({"note": HARM}), "plain text"]
     assert found[3][4].startswith("00 00 00 03 e7 3f")
     assert found[0][3].startswith("00 00 00 00 00 00 00 07")
-    expect(visit.page.locator(".note")).to_contain_text("the registry has no schema 999")
     assert visit.page.locator("#app img, #app script").count() == 0
+
+
+def check_keys_that_are_times(visit: Visit, cluster: Cluster) -> None:
+    """Each starts with a zero byte, and so seems to name a schema."""
+    keys = [(1_800_000_000_000 + number * 3_600_000).to_bytes(8) for number in range(30)]
+    topic = topic_with(cluster, [b"%d" % number for number in range(30)], keys=keys)
+    page = visit.open(f"/records?topic={topic}&record=0-0")
+    assert shown(page)[0][-2].startswith(keys[-1].hex(" "))
+    expect(page.locator(".detail")).to_be_visible()
+    expect(page.locator("main")).not_to_contain_text("the registry has no schema")
+    visit.open(f"/records?topic={topic}&key={keys[7][2:].hex(' ')}")
+    expect(page.locator(".said-found")).to_have_text("1 record found in 30 scanned, back to the oldest")
+    assert [row[4] for row in shown(page)] == ["7"]
+    visit.open(f"/records?topic={topic}&keys=registry")
+    expect(page.locator(".note")).to_contain_text("the registry has no schema 107")
+
+
+def test_keys_with_an_id_that_the_registry_lacks_are_plain_bytes(visit: Visit, cluster: Cluster) -> None:
+    check_keys_that_are_times(visit, cluster)
 
 
 def test_decoded_numbers_keep_their_digits_and_are_filtered_by_them(visit: Visit) -> None:

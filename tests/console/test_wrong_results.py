@@ -7,14 +7,32 @@ from playwright.sync_api import expect
 
 from odradek.dev.ports import free_ports
 from odradek.log.records.record import BatchBuilder
-from tests.console.running import fresh_console
+from tests.console.running import console_of, fresh_console
 from tests.console.steps import button, commit, committed, opened, stopped, topic_with, write
 from tests.console.test_liveness import newest
-from tests.console.test_views import rows
+from tests.console.test_views import rows, stat
+from tests.console.visit import Visit
 from tests.support import wire
 from tests.support.schema_registries import framed
 
 OVERRIDE = "\u202e"
+DAVID = "\u05d3\u05d5\u05d3"
+# Whether the word reads from right to left, and 100 and 200 follow it as in English.
+_IS_DRAWN_IN_ORDER = """(element) => {
+    const boxes = [];
+    const walker = document.createTreeWalker(element, NodeFilter.SHOW_TEXT);
+    while (walker.nextNode()) {
+        for (const { index } of walker.currentNode.data.matchAll(/[12]|[\\u0590-\\u06ff]/g)) {
+            const range = new Range();
+            range.setStart(walker.currentNode, index);
+            range.setEnd(walker.currentNode, index + 1);
+            boxes.push(range.getBoundingClientRect());
+        }
+    }
+    const [first, , last, hundred, twoHundred] = boxes;
+    const precedes = (a, b) => (a.bottom <= b.top + 2 ? true : b.bottom > a.top + 2 && a.left < b.left);
+    return precedes(last, first) && precedes(first, hundred) && precedes(hundred, twoHundred);
+}"""
 
 
 @pytest.fixture(scope="module")
@@ -45,6 +63,42 @@ def test_no_character_reverses_what_is_shown(visit, cluster, form, control):
     shown = page.locator("main").text_content()
     assert control not in shown
     assert shown.count(f"\\u{ord(control):04x}1250") == 6
+
+
+@pytest.mark.parametrize(
+    "text", [f'{{"row": ["{DAVID}", 100, 200]}}', f"{DAVID},100,200", "\u0639\u0644\u064a 100 200"], ids=ascii
+)
+def test_a_word_from_right_to_left_moves_nothing_after_it(visit, cluster, text):
+    topic, builder = topic_with(cluster), BatchBuilder()
+    builder.append(wire.now_ms(), None, text.encode(), [("h", text.encode())])
+    assert wire.produce(cluster.brokers[0], topic, builder.build()).error_code == 0
+    page = visit.open(f"/records?topic={topic}&record=0-0")
+    for place in (".tbody .td:last-child", ".detail pre", ".detail dd"):
+        assert page.locator(place).evaluate(_IS_DRAWN_IN_ORDER), place
+    assert page.locator(".tbody .td:last-child").text_content() == text
+    commit(cluster, text, {topic: 0})
+    visit.open(f"/topics/{topic}?tab=consumers")
+    assert page.locator(".tbody .name").evaluate(_IS_DRAWN_IN_ORDER)
+    page.locator(".tbody .name").click()
+    assert page.locator("h1", has_text="200").evaluate(_IS_DRAWN_IN_ORDER)
+
+
+def test_every_broker_shows_the_controllers_epoch(browser, cluster):
+    epochs = set()
+    for number in range(2):
+        with Visit.of(browser, console_of(cluster, number)) as other:
+            epochs.add(stat(other.open("/internals/controller"), "Epoch"))
+    assert len(epochs) == 1
+    assert epochs != {"0"}
+
+
+@pytest.mark.parametrize("name", ["constructor", "__proto__", "valueOf"])
+def test_names_that_every_object_has_mean_nothing_in_an_address(visit, cluster, name):
+    topic = topic_with(cluster)
+    expect(visit.open(f"/internals/{name}").get_by_text("Where the time goes")).to_be_visible()
+    for view in ("partitions", "topics"):
+        page = visit.open(f"/{view}?q={topic}&kind={name}&sort={name}")
+        expect(page.locator(".tbody .name")).to_have_text([topic])
 
 
 def test_no_character_reverses_a_name(visit, cluster):

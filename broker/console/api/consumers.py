@@ -12,8 +12,9 @@ from typing import Any
 from odradek.broker.console.api.groups import Extent, lacks_a_lag, sum_of_lags
 from odradek.broker.console.api.topics import visible_topic
 from odradek.broker.console.question import Question
-from odradek.broker.console.reading import ask_each
+from odradek.broker.console.reading import BROKER_TIMEOUT_MS
 from odradek.client.groups.bookkeeping import is_bookkeeping
+from odradek.client.groups.listing import list_groups
 from odradek.client.groups.share_offsets import GroupProgress, progress_at, start_offsets, total_lag
 from odradek.client.groups.view import SHARE, views_at
 from odradek.log.topic_partition import TopicPartition
@@ -21,7 +22,6 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from odradek.network.protocol.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
@@ -49,12 +49,17 @@ class _Consumer:
 
 def consumers(client: ClusterClient, question: Question) -> Any:
     """Each group with its state, its members on this topic, and its lag in it."""
-    seen, topic = visible_topic(client, question.text("topic"))
-    listings, silent = ask_each(client, seen.brokers, ListGroupsRequest())
+    _, topic = visible_topic(client, question.text("topic"))
+    listing = list_groups(client, timeout_ms=BROKER_TIMEOUT_MS)
+    silent: dict[int, str] = {}
+    for broker_id, failure in listing.failures.items():
+        if isinstance(failure, AuthenticationFailed):
+            raise failure
+        silent[broker_id] = str(failure)
     found: dict[str, _Consumer] = {}
     left_out = 0
-    for broker_id, listing in listings.items():
-        groups = sorted(listing.groups, key=lambda group: group.group_id)
+    for broker_id in sorted(set(listing.coordinators.values())):
+        groups = [listing.groups[name] for name in sorted(listing.groups) if listing.coordinators[name] == broker_id]
         left_out += len(groups[MAX_GROUPS:])
         groups = groups[:MAX_GROUPS]
         try:

@@ -39,7 +39,9 @@ def reset_offsets(client: ClusterClient, question: Question) -> Any:
         committed = start_offsets(progress_of(client, group))
     else:
         committed = committed_offsets(client, group, is_bookkeeping)
-    offsets = _previewed(question) or _planned(client, question.text("topic", ""), committed, target)
+    if not found.exists and not committed:
+        raise cluster_refused("The group no longer exists, so its offsets are not reset.")
+    offsets = _previewed(question, committed) or _planned(client, question.text("topic", ""), committed, target)
     if question.number("execute", 0, high=1):
         (set_start_offsets if found.is_share else _commit)(client, group, offsets)
     return {"offsets": [[tp.partition, committed.get(tp), offset, tp.topic] for tp, offset in sorted(offsets.items())]}
@@ -56,13 +58,17 @@ def _planned(
     return new_offsets(client, partitions, committed, target)
 
 
-def _previewed(question: Question) -> dict[TopicPartition, int]:
+def _previewed(question: Question, committed: Mapping[TopicPartition, int]) -> dict[TopicPartition, int]:
+    """The preview's new offsets. Raises `Problem` if the group is neither there nor where the preview found it."""
     found = {}
     for each in question.objects("previewed", _MAX_TOPICS):
-        offsets = each.map("offsets", _MAX_PARTITIONS)
+        before, offsets = each.map("before", _MAX_PARTITIONS), each.map("offsets", _MAX_PARTITIONS)
         for number in offsets:
             partition = Question({"partition": number}).number("partition", high=2**31 - 1)
-            found[TopicPartition(each.text("topic"), partition)] = Question(offsets).number(number)
+            tp = TopicPartition(each.text("topic"), partition)
+            found[tp] = Question(offsets).number(number)
+            if committed.get(tp) not in (before.get(number), found[tp]):
+                raise cluster_refused(f"The group's offset in {tp} has changed since the preview: preview again.")
     return found
 
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.access import SAFE_HEADERS, Problem
 from odradek.broker.console.question import Question, refused
+from odradek.broker.console.schemas.reasons import UnknownSchema
 from odradek.broker.console.schemas.worker import DEADLINE_MS
 from odradek.broker.monitoring.http.messages import JSON, HttpRequest, HttpResponse
 from odradek.client.admin.permissions import DESCRIBE, authorized_operations
@@ -66,7 +67,7 @@ class Schemas:
 
         def refusal(number: int, found: Any) -> str | None:
             if found is None:
-                return f"the registry has no schema {number}"
+                return UnknownSchema(f"the registry has no schema {number}")
             if allowed.isdisjoint(found["subjects"]):
                 return f"you are not authorized to describe a subject that has schema {number}"
             if not allowed.issuperset(found["references"]):

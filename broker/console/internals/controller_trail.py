@@ -44,7 +44,6 @@ class ControllerTrail:
         return {
             "active": controller.is_active,
             "controller": controller.active_controller_id,
-            "epoch": controller.epoch,
             "state": controller.events.state.name,
             "waiting": waiting[:WAITING],
             "queued": len(waiting),

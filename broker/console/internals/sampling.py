@@ -66,7 +66,7 @@ class Sampler:
             "reactor": self._reactor(),
             "requests": sources.requests.take(),
             "purgatories": [self._purgatory(each) for each in sources.purgatories()],
-            "controller": sources.trail.view(),
+            "controller": {**sources.trail.view(), "epoch": sources.replica_manager.controller_epoch},
             "replication": await self._replication(),
         }
 

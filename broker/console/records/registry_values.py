@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.records.budget import DECODED_BYTES
 from odradek.broker.console.records.values import AUTO, Decoder, as_json
+from odradek.broker.console.schemas.reasons import UnknownSchema
 from odradek.client.filters.record_filter import NotSearchable
 from odradek.client.filters.shown_json import shows
 from odradek.schemas.framing import NOT_FRAMED, FrameError, is_framed, schema_id
@@ -32,6 +33,8 @@ class RegistryLookups:
         self._refusals = refusals
         self._refused: dict[bytes, str | None] = {}
         self._prepared: dict[bytes, Decoded | str] = {}
+        self._unknown: dict[bytes, UnknownSchema] = {}
+        """By frame, so that a search asks the registry once for each id."""
         self._last: tuple[bytes, Decoded | str] | None = None
         self.failure: str | None = None
         """The first reason why data that was shown or searched could not be decoded."""
@@ -50,13 +53,21 @@ class RegistryLookups:
         decoded = iter(self._worker.decode_many([data for data, no in zip(datas, reasons, strict=True) if no is None]))
         return [next(decoded) if reason is None else reason for reason in reasons]
 
-    def result(self, data: bytes) -> Decoded | str:
-        """The decoded data, or the reason for the failure."""
-        found = self._prepared.get(data)
+    def result(self, data: bytes, *, is_guess: bool = False) -> Decoded | str | None:
+        """The decoded data, or the reason for the failure.
+
+        With `is_guess`, only the data's first bytes suggest a schema, as those of many binary numbers do. The result is
+        then None if the registry does not know the id.
+        """
+        found = self._unknown.get(head(data)) or self._prepared.get(data)
         if found is None:
             if self._last is None or self._last[0] != data:
                 self._last = data, self._decode([data])[0]
             found = self._last[1]
+        if isinstance(found, UnknownSchema):
+            self._unknown[head(data)] = found
+            if is_guess:
+                return None
         if isinstance(found, str) and self.failure is None:
             self.failure = found
         return found
@@ -65,7 +76,8 @@ class RegistryLookups:
 class RegistryDecoder(Decoder):
     """Decodes framed data by its schema, and treats the rest as the format `auto` does.
 
-    `is_explicit` means that the user chose the registry, so data without a frame is reported as a problem.
+    `is_explicit` means that the user chose the registry, so data without a frame or with an unknown id is reported as
+    a problem.
     """
 
     def __init__(
@@ -99,7 +111,7 @@ class RegistryDecoder(Decoder):
         if found is None or isinstance(found, str):
             if super().contains(data, text):
                 return True
-            self._require_no_schema(data)
+            self._require_no_schema(data, found)
             return False
         whole = _text(found, self.framed(data))
         return shows(whole, text) if len(whole) <= DECODED_BYTES else text in whole
@@ -107,7 +119,7 @@ class RegistryDecoder(Decoder):
     def json_text(self, data: bytes) -> str | None:
         found = self._result(data)
         if found is None or isinstance(found, str):
-            self._require_no_schema(data)
+            self._require_no_schema(data, found)
             return super().json_text(data)
         text = _text(found, self.framed(data))
         return text if len(text) <= DECODED_BYTES else None
@@ -121,9 +133,9 @@ class RegistryDecoder(Decoder):
         part = self._part(found.kind.lower(), _text(found, self.framed(data)), len(data), limit)
         return {**part, "schema_id": str(found.schema_id) if isinstance(found.schema_id, Guid) else found.schema_id}
 
-    def _require_no_schema(self, data: bytes) -> None:
+    def _require_no_schema(self, data: bytes, failure: str | None) -> None:
         """Raise `NotSearchable` for undecoded data that names a schema: its bytes do not show what it holds."""
-        if self.needs_schema(data):
+        if failure is not None and self.needs_schema(data):
             raise NotSearchable
 
     def _result(self, data: bytes) -> Decoded | str | None:
@@ -132,7 +144,7 @@ class RegistryDecoder(Decoder):
         except FrameError as error:
             return str(error)
         if self.needs_schema(data):
-            return self._lookups.result(whole)
+            return self._lookups.result(whole, is_guess=not self._is_explicit)
         return NOT_FRAMED if self._is_explicit else None
 
 

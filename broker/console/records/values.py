@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import contextlib
 import json
+import re
 import sys
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -19,6 +20,7 @@ from odradek.network.inputs.json_text import parse_json
 AUTO, TEXT, JSON_TEXT, HEX, MESSAGE_PACK, AVRO = "auto", "text", "json", "hex", "msgpack", "avro"
 FORMATS = (AUTO, TEXT, JSON_TEXT, HEX, MESSAGE_PACK, AVRO)
 _BYTES_A_LINE = 16
+_HEX_BYTES = re.compile(r"[0-9a-f]{2}(?: [0-9a-f]{2})*")
 _CONTROLS = frozenset(map(chr, range(32))) - set("\t\n\r")
 
 
@@ -65,6 +67,8 @@ class Decoder:
         if self.reads_bytes:
             with contextlib.suppress(ValueError, RecursionError):
                 return self._is_in_json(data, text)
+        if _HEX_BYTES.fullmatch(text) and bytes.fromhex(text) in data and self._shows_hex(data):
+            return True
         may_be_json = self._form == JSON_TEXT or (self._form == AUTO and looks_like_json(data))
         return is_in(data, text, may_be_json=may_be_json and len(data) <= DECODED_BYTES)
 
@@ -91,6 +95,9 @@ class Decoder:
         if problem is not None:
             part["problem"] = problem
         return part
+
+    def _shows_hex(self, data: bytes) -> bool:
+        return self._form == HEX or (self._form != TEXT and _readable(_beginning(data, DECODED_BYTES)) is None)
 
     def _write_json(self, data: bytes, take: Callable[[str], None]) -> None:
         if self._form == MESSAGE_PACK:
@@ -142,13 +149,19 @@ def _beginning(data: bytes, limit: int) -> bytes:
         return data[:limit]
 
 
-def guess(data: bytes) -> tuple[str, str]:
-    """JSON where it is an object or a list, text where it can be read, hex otherwise."""
+def _readable(data: bytes) -> str | None:
+    """The data as text, if it is UTF-8 without control characters."""
     try:
         text = data.decode()
     except UnicodeDecodeError:
-        return HEX, hex_lines(data)
-    if not _CONTROLS.isdisjoint(text):
+        return None
+    return text if _CONTROLS.isdisjoint(text) else None
+
+
+def guess(data: bytes) -> tuple[str, str]:
+    """JSON where it is an object or a list, text where it can be read, hex otherwise."""
+    text = _readable(data)
+    if text is None:
         return HEX, hex_lines(data)
     if text[:1] in ("{", "["):
         try:

@@ -16,7 +16,7 @@ from odradek.network.inputs.limits import measure
 from odradek.platform.helper_link import Message
 from odradek.platform.helper_process import Parent, run_helper
 from odradek.schemas.depth import MAX_DEPTH, TOO_DEEP
-from odradek.schemas.errors import RegistryError, SchemaError
+from odradek.schemas.errors import RegistryError, SchemaError, UnknownSchemaError
 from odradek.schemas.registry.client import HttpRegistry, open_registry
 from odradek.schemas.values import ValueDecoder
 
@@ -43,6 +43,7 @@ class Outcome(IntEnum):
     DONE = 0
     BAD_RECORD = 1
     BAD_REGISTRY = 2
+    UNKNOWN_SCHEMA = 3
 
 
 class Settings(NamedTuple):
@@ -64,7 +65,12 @@ def _decode(decoder: ValueDecoder, data: bytes) -> Message:
     except SchemaError as error:
         if isinstance(error.__context__, MemoryError):
             raise MemoryError from None
-        outcome = Outcome.BAD_REGISTRY if isinstance(error, RegistryError) else Outcome.BAD_RECORD
+        if isinstance(error, RegistryError):
+            outcome = Outcome.BAD_REGISTRY
+        else:
+            outcome = (
+                Outcome.UNKNOWN_SCHEMA if isinstance(error.__context__, UnknownSchemaError) else Outcome.BAD_RECORD
+            )
         return _response(outcome, str(error).encode())
     depth, values = measure(decoded.value)
     if depth > MAX_DEPTH:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from odradek.broker.console.schemas.process import MAX_CATALOG_BYTES, MAX_RESULT_BYTES, Outcome, Settings
+from odradek.broker.console.schemas.reasons import UnknownSchema
 from odradek.platform import IS_WINDOWS, left_out
 from odradek.platform.helper_link import Message
 from odradek.platform.helper_process import MEMORY_BYTES, Helper, HelperError
@@ -151,8 +152,8 @@ class SchemaWorker:
         call.values_left -= values
         if outcome == Outcome.DONE:
             return Decoded(*json.loads(body))._replace(schema_id=split(frame)[0])
-        reason = body.decode()
-        if outcome == Outcome.BAD_REGISTRY:
+        reason = UnknownSchema(body.decode()) if outcome == Outcome.UNKNOWN_SCHEMA else body.decode()
+        if outcome != Outcome.BAD_RECORD:
             call.registry_failures[frame] = reason
         return reason
 

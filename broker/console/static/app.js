@@ -1,9 +1,9 @@
 // The page begins here: who is there, then the view that the address names.
 
 import { away, session, watchSession } from "./lib/api.js";
-import { h, replace, visible } from "./lib/dom.js";
+import { h, plain, replace } from "./lib/dom.js";
 import { outage, poll, refresh } from "./lib/live.js";
-import { current, find, Life, route } from "./lib/router.js";
+import { current, find, Life, places, route } from "./lib/router.js";
 import { applyTheme, shell, showLogin, toggleTheme } from "./lib/shell.js";
 import { startKeyboard } from "./lib/keyboard.js";
 import { empty, note } from "./lib/widgets.js";
@@ -52,6 +52,9 @@ async function show() {
   for (const dialog of [...openDialogs(), ...parked?.splice(0) ?? []]) dialog.close();
   life = new Life();
   const mine = life;
+  const kept = places();
+  const top = kept.get("page");
+  mine.signal.addEventListener("abort", () => kept.set("page", frame.main.scrollTop));
   frame.mark();
   const view = find(path);
   const page = h("div", { class: "page" });
@@ -71,9 +74,11 @@ async function show() {
     });
     if (mine.signal.aborted) return;
     replace(frame.main, page);
-    document.title = visible(`${view.args.name ?? view.args.id ?? module.title} · Odradek`);
+    document.title = plain(`${view.args.name ?? view.args.id ?? module.title} · Odradek`);
     await module.show({ page, main: frame.main, life: mine, args: view.args, facts });
-    if (!mine.signal.aborted) document.body.dataset.shown = path;
+    if (mine.signal.aborted) return;
+    if (top) frame.main.scrollTop = top;
+    document.body.dataset.shown = path;
   } catch (error) {
     if (error.name === "AbortError" || mine.signal.aborted) return;
     replace(frame.main, h("div", { class: "page" }, note("bad", error.message)));
@@ -101,7 +106,7 @@ function park() {
   if (parked) return;
   parked = openDialogs();
   for (const dialog of parked) dialog.remove();
-  showLogin(root, frame && "Your session has ended.");
+  showLogin(root, Boolean(frame));
 }
 
 function resume() {

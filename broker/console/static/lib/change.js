@@ -6,12 +6,15 @@ import { refresh } from "./live.js";
 
 const PROBE_MS = 5000;
 const CHANGE_MS = 20_000;
+export const STILL_UNKNOWN = "The outcome of the earlier attempt is still unknown.";
 
 // A function that makes changes for one dialog. Until a change has succeeded, sending it again repeats the same
 // attempt, which the broker recognizes. `ticket()` may add fields to an attempt before it is first sent.
+// The function's `isUnknown()` says whether any of its attempts may have been made unseen.
 export function sender() {
   const attempts = new Map();
-  return async (name, body, ticket) => {
+  const isUnknown = () => attempts.size > 0;
+  const change = async (name, body, ticket) => {
     const key = name + stringify(body);
     let isSent = false;
     try {
@@ -20,26 +23,30 @@ export function sender() {
       const attempt = attempts.get(key) ?? { change_id: crypto.getRandomValues(new Uint32Array(4)).join("-"), ...await ticket?.() };
       isSent = true;
       const result = await post(name, { ...body, ...attempt }, null, CHANGE_MS).catch((error) => {
-        if (isOutage(error) && !isDefinite(error)) attempts.set(key, { ...attempt, repeated: 1 });
+        if (isLost(error)) attempts.set(key, { ...attempt, repeated: 1 });
         throw error;
       });
       attempts.delete(key);
       return result;
     } catch (error) {
-      throw new Error(outcome(error, isSent, attempts.has(key)));
+      throw new Error(outcome(error, isSent, isUnknown()));
     } finally {
       if (isSent) refresh();
     }
   };
+  return Object.assign(change, { isUnknown });
 }
 
 // The broker gives these before it has asked the cluster for the change.
 const isDefinite = (error) => ["busy", "starting", "process", "registry"].includes(error.code);
 
+// Whether a request that was sent may have taken effect. A response that cannot be read says no more than none.
+export const isLost = (error) => error.code === "form" || (isOutage(error) && !isDefinite(error));
+
 function outcome(error, isSent, isUnknown) {
-  if (isSent && isOutage(error) && !isDefinite(error)) return `Outcome unknown: the change may have been made. ${error.message} Pressing again does not make it twice.`;
+  if (isSent && isLost(error)) return `Outcome unknown: the change may have been made. ${error.message} Pressing again does not make it twice.`;
   const text = isOutage(error) || error.status === 401 ? `Not sent. ${error.message}` : error.message;
-  return isUnknown ? `${text} The outcome of the earlier attempt is still unknown.` : text;
+  return isUnknown ? `${text} ${STILL_UNKNOWN}` : text;
 }
 
 // With a ticket, the partition's leader stores a record once, whatever happens to this broker.

@@ -1,6 +1,7 @@
 // What the view of the first address asks first, asked while the page's other files are still on their way.
 
 const FIRST = {
+  __proto__: null,
   "/": "overview",
   "/topics": "topics",
   "/partitions": "partitions",

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 
-const GO = { o: "/", t: "/topics", p: "/partitions", g: "/groups", c: "/clients", x: "/transactions", r: "/records", s: "/schemas", a: "/acls", q: "/quotas", i: "/internals" };
+const GO = { __proto__: null, o: "/", t: "/topics", p: "/partitions", g: "/groups", c: "/clients", x: "/transactions", r: "/records", s: "/schemas", a: "/acls", q: "/quotas", i: "/internals" };
 const HELP = [
   ["/", "Filter the list"],
   ["g t", "Topics; also g o overview, g p partitions, g g groups, g c clients, g x transactions, g r records, g s schemas, g a ACLs, g q quotas, g i internals"],
@@ -28,14 +28,18 @@ export function startKeyboard({ theme, up }) {
       if (event.key in GO) location.hash = `#${GO[event.key]}`;
       return;
     }
+    if ((event.key === "ArrowDown" || event.key === "j") && !event.target.closest(".content")) {
+      // Without a table, the key scrolls the page.
+      if (focusTable()) event.preventDefault();
+      else document.getElementById("main")?.focus({ preventScroll: true });
+    }
     const actions = {
+      __proto__: null,
       "/": () => document.querySelector("[data-filter]")?.focus(),
       g: () => { waitsForPlace = performance.now() + 1200; },
       d: theme,
       u: up,
       "?": help,
-      ArrowDown: focusTable,
-      j: focusTable,
     };
     if (event.key in actions) {
       event.preventDefault();
@@ -44,8 +48,11 @@ export function startKeyboard({ theme, up }) {
   });
 }
 
+// Focuses the first table that has rows, and returns whether there is one.
 function focusTable() {
-  document.querySelector(".tbody")?.focus({ focusVisible: true });
+  const body = [...document.querySelectorAll(".tbody")].find((each) => each.clientHeight);
+  body?.focus({ focusVisible: true });
+  return Boolean(body);
 }
 
 export function help() {

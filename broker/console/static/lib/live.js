@@ -9,6 +9,7 @@ import { note } from "./widgets.js";
 
 const PATIENCE_MS = 5000;
 const RETRY_MS = 2000;
+const PAUSE_FACTOR = 20;
 const CLUSTER_SLOW = "The cluster is slow to respond.";
 
 export const outage = h("div", { class: "outage", hidden: true });
@@ -31,7 +32,8 @@ export function refresh() {
 
 // Calls `load` now, and `ms` after each call, while the page is visible. Resolves after the first call.
 // A denied request is not repeated, because the brokers log each denial.
-export function poll(life, ms, load, { slow = CLUSTER_SLOW, patienceMs = Math.max(ms, PATIENCE_MS) } = {}) {
+// With `maxMs`, a costly call is repeated less often: the pause is a multiple of its time, up to that limit.
+export function poll(life, ms, load, { slow = CLUSTER_SLOW, maxMs = ms, patienceMs = Math.max(maxMs, PATIENCE_MS) } = {}) {
   const state = { trouble: null, loadedAt: 0, isRefused: false, soon };
   let timer = 0;
   let isRunning = false;
@@ -46,10 +48,12 @@ export function poll(life, ms, load, { slow = CLUSTER_SLOW, patienceMs = Math.ma
     if (life.signal.aborted || document.hidden || isRunning || state.isRefused) return;
     clearTimeout(timer);
     isRunning = true;
-    let delayMs = ms;
+    const startedAt = performance.now();
+    let delayMs;
     timer = setTimeout(() => ((state.trouble ??= slow), draw()), patienceMs);
     try {
       await load();
+      delayMs = Math.min(maxMs, Math.max(ms, PAUSE_FACTOR * (performance.now() - startedAt)));
       Object.assign(state, { trouble: null, loadedAt: Date.now() });
     } catch (error) {
       if (error.name === "AbortError") return;

@@ -40,8 +40,6 @@ export class Pager {
     this.found = this.scanned = this.unsearched = 0;
     this.wasRecreated = this.hasSkipped = false;
     this.schemaProblem = null;
-    // The offsets that the last `tail` has left unread, if it was behind.
-    this.backlog = Infinity;
   }
 
   get hasOlder() {
@@ -94,14 +92,12 @@ export class Pager {
   }
 
   // Adds newer records to the page, or while `isHeld()` only learns how many there are.
-  // With `maySkip`, a page starts again at the newest records if its backlog does not shrink, or is more than it keeps.
+  // With `maySkip`, a page starts again at the newest records if its backlog is more than it keeps. A smaller one
+  // says nothing of whether the page can keep up, because records arrive in bursts.
   async tail(signal, { isHeld, maySkip }) {
     const wasHeld = isHeld();
     const response = await this.request(false, wasHeld ? 2 : TAIL_LIMIT, signal, wasHeld && UNFILTERED);
-    const backlog = distance(response.cursors, response.ends);
-    const isBehind = !wasHeld && !response.recreated && backlog > TAIL_LIMIT;
-    const skips = maySkip && isBehind && (backlog > KEPT || backlog >= this.backlog);
-    this.backlog = isBehind ? backlog : Infinity;
+    const skips = maySkip && !wasHeld && !response.recreated && distance(response.cursors, response.ends) > KEPT;
     const newest = skips && await this.request(true, TAIL_LIMIT, signal, { start: "end" });
     if (wasHeld || isHeld()) {
       Object.assign(this.last, { firsts: response.firsts, ends: response.ends });

@@ -1,6 +1,7 @@
 // The rail, the theme, and the login.
 
 import { login, post } from "./api.js";
+import { isLost } from "./change.js";
 import { h, replace, s } from "./dom.js";
 import { outage } from "./live.js";
 import { current } from "./router.js";
@@ -8,6 +9,7 @@ import { help } from "./keyboard.js";
 import { note, say } from "./widgets.js";
 
 const ICONS = {
+  __proto__: null,
   overview: "M3 3h6v8H3zM11 3h6v5h-6zM11 10h6v7h-6zM3 13h6v4H3z",
   topics: "M3 5h14M3 10h14M3 15h9",
   groups: "M7 9a3 3 0 1 0 0-6 3 3 0 0 0 0 6zM2 17c0-3 2-5 5-5s5 2 5 5M13 9.2a2.6 2.6 0 1 0-1-5M14.500 12.300c2.100.5 3.500 2.200 3.500 4.700",
@@ -29,6 +31,10 @@ const NAV = [
   ["access", "Access", "#/acls"],
   ["internals", "Internals", "#/internals"],
 ];
+
+// What the login form says after the reload that follows a logout.
+const LOGGED_OUT = "odradek.logged-out";
+const ONLY_HERE = "This applies only to this broker: sessions in other brokers' consoles stay open until you log out there.";
 
 const dark = matchMedia("(prefers-color-scheme: dark)");
 
@@ -64,7 +70,7 @@ export function shell(session) {
       h("div", { class: "row wide" }, h("span", null, `Served by broker ${session.broker}`), h("span", { class: "faint" }, session.version)),
       session.write ? h("div", { class: "row wide" }, h("span", { class: "warn" }, "Write access enabled"))
         : h("div", { class: "row wide" }, h("span", { class: "faint read-only" }, "Read-only. To make changes, start the broker with odradek.console.write=true")),
-      session.user ? h("div", { class: "row user" }, h("span", { class: "clip", title: session.user }, session.user), h("button", { type: "button", onclick: logout }, "Log out")) : null,
+      session.user ? h("div", { class: "row user" }, h("span", { class: "clip", title: session.user }, session.user), h("button", { type: "button", onclick: () => logout(session) }, "Log out")) : null,
       h("div", { class: "row" },
         h("button", { type: "button", class: "quiet wide", onclick: help, title: "Keyboard shortcuts (?)" }, "Shortcuts"),
         h("button", { type: "button", class: "quiet", onclick: toggleTheme, title: "Light or dark (d)" }, "Light / dark"))));
@@ -73,23 +79,27 @@ export function shell(session) {
 
 function mark(links) {
   const first = current().path.split("/")[1] || "overview";
-  const key = { brokers: "overview", partitions: "topics", acls: "access", quotas: "access" }[first] ?? first;
+  const key = { __proto__: null, brokers: "overview", partitions: "topics", acls: "access", quotas: "access" }[first] ?? first;
   for (const link of links) {
     if (link.dataset.key === key) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
   }
 }
 
-async function logout() {
+async function logout({ broker }) {
   try {
     await post("logout");
-    location.reload();
   } catch (error) {
-    if (error.status !== 401) say(`You are still logged in. ${error.message}`);
+    if (error.status !== 401) return say(`${isLost(error) ? "Outcome unknown: you may still be" : "You are still"} logged in. ${error.message}`);
   }
+  sessionStorage.setItem(LOGGED_OUT, `You have logged out of broker ${broker}. ${ONLY_HERE}`);
+  location.reload();
 }
 
-export function showLogin(root, text) {
+// `hasEnded` says that this page had a session.
+export function showLogin(root, hasEnded) {
+  const text = hasEnded ? `Your session has ended. ${ONLY_HERE}` : sessionStorage.getItem(LOGGED_OUT);
+  if (!hasEnded) sessionStorage.removeItem(LOGGED_OUT);
   const problem = h("div", { hidden: !text }, text ? note("warn", text) : null);
   const button = h("button", { class: "primary", type: "submit" }, "Log in");
   const form = h("form", { method: "post" }, brand(),

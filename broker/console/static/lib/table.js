@@ -1,11 +1,12 @@
 // A table of any length: the rows in sight are elements, all others are numbers in an array.
 //
 // columns: { key, label, width, num, phone, wraps, value(row), cell(row), phoneCell(row) }; `phone: false` leaves a column out on a
-// phone, and `sort: false` makes it no button. A `short` table has all its rows in the page's flow, so its columns may wrap.
-// A cell is a text or a node. Order and place come from the address and go there.
+// phone, and `sort: false` makes it no button. A `short` table has all its rows in the page's flow, each as high as it needs.
+// In the others, all rows grow to the highest that was seen. A cell is a text or a node; one with a name in it always wraps.
+// The order stands in the address, and the history keeps the place.
 
 import { h, replace, update } from "./dom.js";
-import { current, setParameters } from "./router.js";
+import { current, places, setParameters } from "./router.js";
 import { empty } from "./widgets.js";
 
 const SPARE = 6;
@@ -49,16 +50,36 @@ export class Table {
     const { life } = options;
     life.on(this.body, "scroll", () => this.later(), { passive: true });
     life.on(this.body, "keydown", (event) => this.key(event));
-    life.on(this.body, "focus", () => this.body.matches(":focus-visible") && this.here < 0 && this.move(0));
+    life.on(this.body, "focus", () => this.body.matches(":focus-visible") && this.here < 0 && this.move(Math.ceil(this.body.scrollTop / this.height)));
     life.on(this.space, "click", (event) => this.click(event));
     life.on(phone, "change", () => this.columnsChanged());
     const watcher = new ResizeObserver(() => this.later());
     watcher.observe(this.body);
-    life.signal.addEventListener("abort", () => watcher.disconnect());
+    const kept = places();
+    // Until the table has rows in the page.
+    this.formerPlace = kept.get(options.label);
+    life.signal.addEventListener("abort", () => {
+      watcher.disconnect();
+      kept.set(options.label, this.formerPlace ?? this.place());
+    });
     this.columnsChanged();
   }
 
+  place() {
+    const row = this.rows[this.here];
+    return { top: this.body.scrollTop / this.height, here: row && this.options.key?.(row), hasFocus: document.activeElement === this.body };
+  }
+
+  returnTo({ top, here, hasFocus }) {
+    this.formerPlace = null;
+    this.body.scrollTop = top * this.height;
+    if (here === undefined) return;
+    this.here = this.rows.findIndex((row) => this.options.key(row) === here);
+    if (hasFocus) this.body.focus({ preventScroll: true });
+  }
+
   columnsChanged() {
+    this.element.style.removeProperty("--row");
     const small = phone.matches || this.narrow;
     this.columns = this.options.columns.filter((column) => !(small && column.phone === false));
     this.widths = this.columns.map((column) => (small && column.phoneWidth) || column.width || "minmax(0, 1fr)");
@@ -169,9 +190,12 @@ export class Table {
 
   draw(anew) {
     const height = parseFloat(getComputedStyle(this.element).getPropertyValue("--row")) || 38;
-    this.height = height;
     const all = this.options.short;
+    const top = this.body.scrollTop / this.height;
     if (!all) this.space.style.height = `${this.rows.length * height}px`;
+    if (top && height !== this.height) this.body.scrollTop = top * height;
+    this.height = height;
+    if (this.formerPlace && this.rows.length && this.body.clientHeight) this.returnTo(this.formerPlace);
     const from = all ? 0 : Math.max(0, Math.floor(this.body.scrollTop / height) - SPARE);
     const seen = all ? this.rows.length : Math.ceil((this.body.clientHeight || 600) / height) + 2 * SPARE;
     const to = Math.min(this.rows.length, from + seen);
@@ -188,10 +212,17 @@ export class Table {
       // A table that was filled outside the document did not know the height of its rows.
       if (!all) this.shown.get(index).style.transform = `translateY(${index * height}px)`;
       if (isNew || anew) this.fillRow(this.shown.get(index), index);
+      this.shown.get(index).classList.toggle("here", index === this.here);
     }
     for (const element of this.spare) element.remove();
     this.spare.length = Math.min(this.spare.length, 2 * SPARE);
-    this.options.onShow?.(this.rows.slice(from, to));
+    const needed = all ? 0 : Math.max(0, ...[...this.space.querySelectorAll(".td")].map((cell) => cell.offsetHeight));
+    if (needed > height) {
+      this.element.style.setProperty("--row", `${needed}px`);
+      this.draw(false);
+    } else {
+      this.options.onShow?.(this.rows.slice(from, to));
+    }
   }
 
   makeRow() {
@@ -212,7 +243,6 @@ export class Table {
       }
     });
     element.classList.toggle("link", Boolean(this.options.open));
-    element.classList.toggle("here", index === this.here);
     element.setAttribute("aria-rowindex", index + 1);
     element.dataset.index = index;
     if (!element.isConnected) this.space.append(element);
@@ -234,13 +264,10 @@ export class Table {
   move(index) {
     if (!this.rows.length) return;
     const next = Math.max(0, Math.min(this.rows.length - 1, index));
-    const old = this.shown.get(this.here);
     this.here = next;
-    old?.classList.remove("here");
     const top = next * this.height;
     this.body.scrollTop = Math.min(top, Math.max(this.body.scrollTop, top + this.height - this.body.clientHeight));
     this.draw(false);
-    this.shown.get(next)?.classList.add("here");
     // The page may have to scroll too.
     this.shown.get(next)?.scrollIntoView({ block: "nearest" });
     this.options.onHere?.(this.rows[next]);
@@ -249,7 +276,7 @@ export class Table {
   key(event) {
     if (event.ctrlKey || event.metaKey || event.altKey || event.target !== this.body) return;
     const page = Math.max(1, Math.floor(Math.min(this.body.clientHeight, innerHeight) / this.height) - 1);
-    const steps = { ArrowDown: 1, j: 1, ArrowUp: -1, k: -1, PageDown: page, PageUp: -page, Home: -Infinity, End: Infinity };
+    const steps = { __proto__: null, ArrowDown: 1, j: 1, ArrowUp: -1, k: -1, PageDown: page, PageUp: -page, Home: -Infinity, End: Infinity };
     if (event.key in steps) this.move(Math.min(this.rows.length, Math.max(0, this.here + steps[event.key])));
     else if (event.key === "Enter" && this.here >= 0) this.follow(this.here);
     else return;

@@ -2,10 +2,10 @@
 
 import { h, replace, s, update } from "./dom.js";
 import { plural, time } from "./format.js";
-import { current, setParameters, transactionAddress } from "./router.js";
+import { aclAddress, current, setParameters, transactionAddress } from "./router.js";
 
 const MAX_BLOCKERS = 3;
-const MARKS = { good: "●", warn: "▲", bad: "■", idle: "○" };
+const MARKS = { __proto__: null, good: "●", warn: "▲", bad: "■", idle: "○" };
 
 // A state has a shape beside its colour.
 export function state(kind, label) {
@@ -41,6 +41,14 @@ export function facts(items) {
 export function empty(title, ...lines) {
   return h("div", { class: "empty" }, h("strong", null, title), lines.map((line) => h("p", null, line)));
 }
+
+// An empty list of `things`. With a login, the cluster may have some that it hides from this user.
+export function noneYet({ user }, things, ...lines) {
+  return user ? empty(`No ${things} that you may see`, "The list has only those that you may describe.", ...lines) : empty(`No ${things} yet`, ...lines);
+}
+
+// A link to the ACLs that apply to a resource, if the cluster has an authorizer.
+export const aclLink = ({ authorizer }, kind, name) => (authorizer ? h("a", { class: "button", href: aclAddress(kind, name) }, "ACLs") : null);
 
 export function head({ crumb, title, sub, tools }) {
   return h("header", { class: "head" },
@@ -96,7 +104,7 @@ export class Notices {
 
 // A filter whose text stands in the address.
 export function filter(life, label, changed, name = "q") {
-  const input = h("input", { type: "search", placeholder: label, "aria-label": label, value: current().parameters.get(name) ?? "", autocomplete: "off", spellcheck: "false", "data-filter": "" });
+  const input = h("input", { type: name === "q" ? "search" : "text", autocapitalize: "none", placeholder: label, "aria-label": label, value: current().parameters.get(name) ?? "", autocomplete: "off", spellcheck: "false", "data-filter": "" });
   let timer = 0;
   life.on(input, "input", () => {
     clearTimeout(timer);
@@ -110,6 +118,7 @@ export function filter(life, label, changed, name = "q") {
 }
 
 export function choice(life, label, name, options, changed) {
+  if (!options.some(([key]) => key === current().parameters.get(name))) setParameters({ [name]: "" });
   const value = current().parameters.get(name) ?? options[0][0];
   const select = h("select", { "aria-label": label }, options.map(([key, text]) => h("option", { value: key, selected: key === value }, text)));
   life.on(select, "change", () => {

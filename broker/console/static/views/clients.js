@@ -4,7 +4,7 @@ import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { atLeast, bytes, count, NONE, plural } from "../lib/format.js";
 import { pollOne, refresh } from "../lib/live.js";
-import { current } from "../lib/router.js";
+import { current, textFilter } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { choice, empty, filter, head, Notices, twoLines } from "../lib/widgets.js";
 
@@ -37,15 +37,15 @@ function rowsOf(answer) {
   return answer.clients.map(([names, brokers, open, closed, sent, received]) => {
     const [principal, address, id, software, version] = names;
     return {
-      key: JSON.stringify(names), text: names.join(" ").toLowerCase(), principal, address, id, brokers: brokers.join(", "),
+      key: JSON.stringify(names), text: names.join(" "), principal, address, id, brokers: brokers.join(", "),
       software: [...new Set([software, version])].join(" "), open, closed, in: sent, out: received, isPartial,
     };
   });
 }
 
 function chosen(rows) {
-  const words = (current().parameters.get("q") ?? "").toLowerCase().split(/\s+/);
-  return rows.filter((row) => words.every((word) => row.text.includes(word)));
+  const matches = textFilter();
+  return rows.filter((row) => matches(row.text));
 }
 
 export async function show({ page, main, life }) {

@@ -2,7 +2,7 @@
 
 import { h, replace } from "../lib/dom.js";
 import { Table } from "../lib/table.js";
-import { current } from "../lib/router.js";
+import { textFilter } from "../lib/router.js";
 import { empty, filter, note, tag } from "../lib/widgets.js";
 
 export function configTable(life, read, alter) {
@@ -26,8 +26,8 @@ export function configTable(life, read, alter) {
       replace(problem, note("warn", found));
       return;
     }
-    const word = (current().parameters.get("q") ?? "").toLowerCase();
-    const rows = found.filter((row) => row.name.includes(word));
+    const matches = textFilter();
+    const rows = found.filter((row) => matches(row.name));
     rows.sort((a, b) => isSet(b) - isSet(a));
     table.setRows(rows);
   };

@@ -7,14 +7,14 @@ import { atLeast, brokerName, count, NONE, plural } from "../lib/format.js";
 import { pollOne } from "../lib/live.js";
 import { topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
-import { absent, button, empty, head, Notices, stats, twoLines } from "../lib/widgets.js";
+import { absent, aclLink, button, empty, head, Notices, stats, twoLines } from "../lib/widgets.js";
 import { deleteGroup } from "./topics/actions.js";
 import { AGE_COLUMN, deletedNotice, lagAndAge, withAges } from "./ages.js";
 import { groupState } from "./groups.js";
 import { resetOffsets } from "./reset.js";
 
 export const title = "Group";
-const TYPES = { classic: "classic protocol", consumer: "consumer protocol", share: "share group" };
+const TYPES = { __proto__: null, classic: "classic protocol", consumer: "consumer protocol", share: "share group" };
 
 // What differs between the pages of consumer groups and of share groups.
 const CONSUMER = {
@@ -96,7 +96,7 @@ export async function show({ page, life, args, facts }) {
   const tools = facts.write ? [button("Reset offsets", () => resetOffsets(id, latest)), button("Delete group", () => deleteGroup(id), "danger")] : null;
   const top = { crumb: ["Groups", "#/groups"], title: id };
   const sub = h("span");
-  replace(page, head({ ...top, sub, tools }), notices.element, numbers, sections);
+  replace(page, head({ ...top, sub, tools: [aclLink(facts, "Group", id), tools] }), notices.element, numbers, sections);
 
   async function load() {
     latest = await get("group", { id }, life.signal);

@@ -4,9 +4,9 @@ import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { atLeast, count, plural } from "../lib/format.js";
 import { poll } from "../lib/live.js";
-import { current, groupAddress } from "../lib/router.js";
+import { current, groupAddress, textFilter } from "../lib/router.js";
 import { Table } from "../lib/table.js";
-import { choice, empty, filter, head, Notices, state } from "../lib/widgets.js";
+import { choice, filter, head, noneYet, Notices, state } from "../lib/widgets.js";
 
 export const title = "Groups";
 const KINDS = [["", "All states"], ["Stable", "Stable"], ["Empty", "Empty"], ["moving", "Rebalancing"]];
@@ -14,7 +14,7 @@ const AT_ONCE = 40;
 const FRESH_MS = 5000;
 const UNSEEN_FRESH_MS = 30_000;
 
-export async function show({ page, main, life }) {
+export async function show({ page, main, life, facts }) {
   main.className = "fixed";
   const notices = new Notices();
   let groups = [];
@@ -33,7 +33,7 @@ export async function show({ page, main, life }) {
     ],
     onShow: (rows) => askLags(rows),
     all: () => groups.length,
-    empty: empty("No groups yet", "A group appears here once a consumer with its group.id has joined or committed. Try one with:", h("code", null, "kcat -b HOST:PORT -G my-group my-topic")),
+    empty: noneYet(facts, "groups", "A group appears here once a consumer with its group.id has joined or committed. Try one with:", h("code", null, "kcat -b HOST:PORT -G my-group my-topic")),
   });
   const draw = () => table.setRows(chosen(groups));
   replace(page, head({ title: "Groups", tools: [filter(life, "Filter by id", draw), choice(life, "Which states", "kind", KINDS, draw)] }), notices.element, table.element);
@@ -77,9 +77,9 @@ export async function show({ page, main, life }) {
 
 function chosen(groups) {
   const { parameters } = current();
-  const word = (parameters.get("q") ?? "").toLowerCase();
+  const matches = textFilter();
   const kind = parameters.get("kind") ?? "";
-  return groups.filter((row) => row.id.toLowerCase().includes(word) && (!kind || (kind === "moving" ? isMoving(row.state) : row.state === kind)));
+  return groups.filter((row) => matches(row.id) && (!kind || (kind === "moving" ? isMoving(row.state) : row.state === kind)));
 }
 
 const isMoving = (name) => !["Stable", "Empty", "Dead"].includes(name);

@@ -50,7 +50,7 @@ export async function show({ page, life, facts }) {
     update(numbers, stats([
       ["Brokers", count(brokers.length - away.length), away.length ? `${away.length} offline` : "all online", away.length ? "bad" : null],
       ["Controller", brokerName(seen.controller), seen.controller < 0 ? "none elected" : null, "text"],
-      ["Topics", count(seen.topics), "including internal"],
+      ["Topics", count(seen.topics), facts.user ? "that you may see" : "including internal"],
       ["Partitions", count(seen.partitions), plural(seen.brokers.reduce((sum, broker) => sum + broker.replicas, 0), "replica")],
       ["Under-replicated", count(seen.under_replicated), seen.under_replicated ? "not all in sync" : !seen.offline && "all in sync", seen.under_replicated ? "warn" : null, seen.under_replicated && address("/partitions", { kind: "behind" })],
       ["Without a leader", count(seen.offline), seen.offline ? "unavailable" : "all have a leader", seen.offline ? "bad" : null, seen.offline && address("/partitions", { kind: "offline" })],

@@ -9,6 +9,7 @@ import { showList } from "./access.js";
 export const title = "Quotas";
 const TYPES = [["user", "user"], ["client-id", "client id"], ["ip", "IP"]];
 const UNITS = {
+  __proto__: null,
   producer_byte_rate: (value) => `${bytes(value)}/s`,
   consumer_byte_rate: (value) => `${bytes(value)}/s`,
   request_percentage: (value) => `${digits(value)} %`,
@@ -36,11 +37,9 @@ const COLUMNS = [
 
 export const show = (view) => showList(view, {
   name: "quotas", label: "Quotas", noun: "quota", columns: COLUMNS, kinds: KINDS,
-  // Rarely, because the broker reads each entity from ZooKeeper.
-  refreshMs: 300_000,
   none: empty("There are no client quotas", "No user, client id or IP address is throttled. Quotas are set with odradek configs."),
   rowsOf: (response) => response.quotas.map(([entity, kind, value]) => {
     const name = nameOf(entity);
-    return { entity, kind, value, name, text: `${name} ${kind}`.toLowerCase() };
+    return { entity, kind, value, name, text: `${name} ${kind}` };
   }).sort((a, b) => (a.name < b.name ? -1 : Number(a.name > b.name))),
 });

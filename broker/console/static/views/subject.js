@@ -11,8 +11,8 @@ import { produceRecord } from "./records/produce.js";
 import { inBlocks } from "./records/record.js";
 
 export const title = "Subject";
-const TYPES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
-const LINE_KINDS = { "+": "ins", "-": "del" };
+const TYPES = { __proto__: null, AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
+const LINE_KINDS = { __proto__: null, "+": "ins", "-": "del" };
 const MAX_LINES = 5000;
 const RETRY_MS = 4000;
 
@@ -58,7 +58,7 @@ function draw(page, top, found, isDiff, facts) {
     stats([
       ["Schema id", String(found.id), null],
       ["Versions", count(versions.length), null],
-      ["Type", Object.hasOwn(TYPES, found.type) ? TYPES[found.type] : found.type, null, "text"],
+      ["Type", TYPES[found.type] ?? found.type, null, "text"],
       ["Compatibility", found.compatibility ?? NONE, null, "text"],
     ]),
     tabs([["schema", "Schema", subjectAddress(name, { version })], ["differences", "Differences", subjectAddress(name, { version, tab: "differences" })]], here.tab ?? "schema"),

@@ -4,7 +4,7 @@ import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { count, NONE, plural } from "../lib/format.js";
 import { poll } from "../lib/live.js";
-import { current, subjectAddress, topicAddress } from "../lib/router.js";
+import { subjectAddress, textFilter, topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { empty, filter, head } from "../lib/widgets.js";
 
@@ -23,13 +23,13 @@ export async function show({ page, main, life, facts }) {
     foot: (rows) => (rows.length === all.length ? plural(rows.length, "subject") : `${count(rows.length)} of ${plural(all.length, "subject")}`),
     columns: [
       { key: "name", label: "Subject", width: "minmax(0, 3fr)", cell: ({ name }) => h("a", { class: "name", href: subjectAddress(name), title: name }, name) },
-      { key: "topic", label: "Topic", width: "minmax(0, 2fr)", phone: false, cell: ({ topic }) => (topic ? h("a", { href: topicAddress(topic), title: topic }, topic) : NONE) },
+      { key: "topic", label: "Topic", width: "minmax(0, 2fr)", phone: false, wraps: true, cell: ({ topic }) => (topic ? h("a", { href: topicAddress(topic), title: topic }, topic) : NONE) },
     ],
     empty: empty("No subjects", facts.authorizer ? "The registry has none that you may describe." : "A serializer or odradek schemas register adds one."),
   });
   const draw = () => {
-    const word = (current().parameters.get("q") ?? "").toLowerCase();
-    table.setRows(all.filter((row) => row.name.toLowerCase().includes(word)));
+    const matches = textFilter();
+    table.setRows(all.filter((row) => matches(row.name)));
   };
   table.element.hidden = true;
   replace(page, head({ title, tools: [filter(life, "Filter subjects", draw)] }), loading, table.element);

@@ -6,12 +6,12 @@ import { brokerName, count, duration, time } from "../lib/format.js";
 import { pollOne } from "../lib/live.js";
 import { topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
-import { absent, empty, head, stats } from "../lib/widgets.js";
+import { absent, aclLink, empty, head, stats } from "../lib/widgets.js";
 import { transactionState } from "./transactions.js";
 
 export const title = "Transaction";
 
-export async function show({ page, life, args }) {
+export async function show({ page, life, args, facts }) {
   const { id } = args;
   const numbers = h("div");
   const sub = h("span");
@@ -24,7 +24,7 @@ export async function show({ page, life, args }) {
     empty: empty("No transaction is open", "The partitions that an open transaction has written to are listed here."),
   });
   const top = { crumb: ["Transactions", "#/transactions"], title: id };
-  replace(page, head({ ...top, sub }), numbers,
+  replace(page, head({ ...top, sub, tools: aclLink(facts, "TransactionalId", id) }), numbers,
     h("section", { class: "section" }, h("h2", null, "Partitions in the transaction"), table.element));
   await pollOne({ page, life }, 3000, async () => {
     const found = await get("transaction", { id }, life.signal);

@@ -4,14 +4,14 @@ import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { count, NONE, plural } from "../lib/format.js";
 import { poll } from "../lib/live.js";
-import { current, transactionAddress } from "../lib/router.js";
+import { current, textFilter, transactionAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
-import { choice, empty, filter, head, Notices, state } from "../lib/widgets.js";
+import { choice, filter, head, noneYet, Notices, state } from "../lib/widgets.js";
 
 export const title = "Transactions";
 const KINDS = [["", "All states"], ["Ongoing", "Ongoing"], ["Empty", "Empty"], ["CompleteCommit", "Committed"], ["CompleteAbort", "Aborted"]];
 
-export async function show({ page, main, life }) {
+export async function show({ page, main, life, facts }) {
   main.className = "fixed";
   const notices = new Notices();
   let found = [];
@@ -26,7 +26,7 @@ export async function show({ page, main, life }) {
       { key: "coordinator", label: "Coordinator", width: "110px", phone: false, num: true },
     ],
     all: () => found.length,
-    empty: empty("No transactional ids yet", "A producer with a transactional.id appears here after initTransactions()."),
+    empty: noneYet(facts, "transactional ids", "A producer with a transactional.id appears here after initTransactions()."),
   });
   const draw = () => table.setRows(chosen(found));
   replace(page, head({ title: "Transactions", tools: [filter(life, "Filter by id", draw), choice(life, "Which states", "kind", KINDS, draw)] }), notices.element, table.element);
@@ -40,9 +40,9 @@ export async function show({ page, main, life }) {
 
 function chosen(rows) {
   const { parameters } = current();
-  const word = (parameters.get("q") ?? "").toLowerCase();
+  const matches = textFilter();
   const kind = parameters.get("kind") ?? "";
-  return rows.filter((row) => row.id.toLowerCase().includes(word) && (!kind || row.state === kind));
+  return rows.filter((row) => matches(row.id) && (!kind || row.state === kind));
 }
 
 export function transactionState(name) {

@@ -43,5 +43,17 @@ def test_no_script_makes_markup_and_no_file_leads_outside() -> None:
         assert not outside, f"{name}: {outside}"
 
 
+def test_tables_for_lookups_inherit_no_names() -> None:
+    """An address or a response may ask an object for `constructor`, unless it starts with `__proto__: null`."""
+    sources = {name: (STATIC / name).read_text() for name in FILES if name.endswith(".js")}
+    inheriting = [
+        f"{name}: {table}"
+        for name, text in sources.items()
+        for table in re.findall(r"const ([A-Z_]+) = \{(?!\s*__proto__: null)", text)
+        if re.search(rf"\b{table}\[|\bin {table}\b", text)
+    ]
+    assert inheriting == []
+
+
 def test_no_file_is_long() -> None:
     assert {name for name in FILES if len((STATIC / name).read_text().splitlines()) > 400} == set()

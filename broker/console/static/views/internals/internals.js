@@ -12,7 +12,7 @@ import * as waiting from "./waiting.js";
 
 export const title = "Internals";
 const SILENCE_MS = 10_000;
-const PARTS = { requests, waiting, controller, replication };
+const PARTS = { __proto__: null, requests, waiting, controller, replication };
 const TABS = [["requests", "Requests", "#/internals/requests"], ["waiting", "Waiting", "#/internals/waiting"],
   ["controller", "Controller", "#/internals/controller"], ["replication", "Replication", "#/internals/replication"]];
 

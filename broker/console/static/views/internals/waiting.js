@@ -4,6 +4,7 @@ import { h, replace, s } from "../../lib/dom.js";
 import { count, duration, plural } from "../../lib/format.js";
 
 const ABOUT = {
+  __proto__: null,
   Produce: "Produce requests with acks=all that wait for replication.",
   Fetch: "Fetch requests that wait for data.",
   ShareFetch: "Fetches of share consumers that wait for records.",

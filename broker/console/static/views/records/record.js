@@ -8,6 +8,7 @@ import { note, say } from "../../lib/widgets.js";
 const BLOCK_LINES = 200;
 const JSON_FORMS = ["json", "msgpack", "avro", "protobuf"];
 const OUTCOMES = {
+  __proto__: null,
   aborted: ["bad", "The transaction was aborted. Consumers with isolation.level=read_committed skip this record."],
   pending: ["warn", "This transaction, or an earlier one in the partition, is still open. Consumers with isolation.level=read_committed do not see this record yet."],
 };

@@ -1,12 +1,13 @@
 // What records are wanted: fields whose values stand in the address.
 
-import { h, replace } from "../../lib/dom.js";
+import { h, update } from "../../lib/dom.js";
 import { instant, number, toLocal, toUtc } from "../../lib/inputs.js";
-import { current, setParameters } from "../../lib/router.js";
+import { current, filterText, setParameters } from "../../lib/router.js";
 import { say } from "../../lib/widgets.js";
 
 const STARTS = [["end", "Newest"], ["first", "Oldest"], ["offset", "From offset"], ["time", "From time"]];
 const FORMATS = [["auto", "Auto-detect"], ["text", "Text"], ["json", "JSON"], ["hex", "Hex"], ["msgpack", "MessagePack"], ["avro", "Avro"]];
+const FILTERS = ["key", "text", "header", "field"];
 const SCHEMA = "odradek.schema";
 const MAX_SCHEMA = 128 * 1024;
 
@@ -15,8 +16,8 @@ const get = (name, fallback = "") => current().parameters.get(name) ?? fallback;
 // The question that the address asks.
 export function question() {
   const wanted = {
-    topic: get("topic"), partition: Number(get("partition", "-1")), start: get("start", "end"),
-    key: get("key"), text: get("text"), header: get("header"), field: get("field"), committed: get("committed") ? 1 : 0,
+    topic: filterText("topic"), partition: Number(get("partition", "-1")), start: get("start", "end"),
+    ...Object.fromEntries(FILTERS.map((name) => [name, filterText(name)])), committed: get("committed") ? 1 : 0,
     key_format: get("keys", "auto"), value_format: get("values", "auto"),
   };
   const value = get("value");
@@ -52,7 +53,7 @@ export function form(life, { names, ask, hasRegistry }) {
       h("label", null, "Decode values as", select("values", formatsOf("values"), "auto")),
       h("label", { class: "check" }, h("input", { type: "checkbox", name: "committed", checked: get("committed") === "1" }), "Committed only"),
       schemaLine));
-  more.open = ["key", "text", "header", "field", "keys", "values", "committed"].some((name) => get(name));
+  more.open = [...FILTERS, "keys", "values", "committed"].some((name) => get(name));
   const element = h("form", { class: "record-form" },
     h("div", { class: "fields first" },
       h("label", { class: "grow" }, "Topic", topic, list), h("label", null, "Partition", partition),
@@ -77,11 +78,14 @@ export function form(life, { names, ask, hasRegistry }) {
     schemaLine.hidden = !formats.includes("avro");
   }
 
+  const partitionCount = () => partitions.get(topic.value.trim()) ?? 0;
+
+  // The chosen partition stays in the menu, even if the topic lacks it.
   function listPartitions() {
     const chosen = partition.value;
-    const length = partitions.get(topic.value) ?? 0;
-    replace(partition, h("option", { value: "-1" }, "All"), Array.from({ length }, (_, each) => h("option", { value: String(each) }, each)));
-    partition.value = [...partition.options].some((option) => option.value === chosen) ? chosen : "-1";
+    const numbers = new Set(["-1", ...Array.from({ length: partitionCount() }, (_, each) => String(each)), chosen]);
+    update(partition, [...numbers].map((each) => h("option", { value: each }, each === "-1" ? "All" : each)));
+    partition.value = chosen;
   }
 
   // The parameters of the address that the fields stand for.
@@ -89,7 +93,7 @@ export function form(life, { names, ask, hasRegistry }) {
     const { elements } = element;
     return { topic: topic.value.trim(), partition: partition.value === "-1" ? "" : partition.value,
       start: start.value === "end" ? "" : start.value, value: place.hidden ? "" : start.value === "time" ? toUtc(value.value) : value.value,
-      key: elements.key.value, text: elements.text.value, header: elements.header.value, field: elements.field.value.trim(),
+      ...Object.fromEntries(FILTERS.map((name) => [name, elements[name].value.trim()])),
       keys: elements.keys.value === "auto" ? "" : elements.keys.value, values: elements.values.value === "auto" ? "" : elements.values.value,
       committed: elements.committed.checked ? "1" : "" };
   }
@@ -106,7 +110,10 @@ export function form(life, { names, ask, hasRegistry }) {
   });
   life.on(element, "input", () => { isEdited = true; });
   life.on(element, "change", async (event) => {
-    if (event.target === topic) listPartitions();
+    if (event.target === topic) {
+      if (Number(partition.value) >= partitionCount()) partition.value = "-1";
+      listPartitions();
+    }
     if (event.target === file) await keepSchema(file.files[0]);
     if (life.signal.aborted) return;
     arrange();
@@ -115,7 +122,9 @@ export function form(life, { names, ask, hasRegistry }) {
   arrange();
   return {
     element,
-    isFiltered: () => Boolean(get("key") || get("text") || get("header") || get("field")),
+    isFiltered: () => FILTERS.some((name) => filterText(name)),
+    hasTopic: () => Boolean(topic.value.trim()),
+    isEdited: () => isEdited,
     // Submits what has been typed since the last time. Returns false if a field is not valid.
     submitEdits: () => !isEdited || (element.reportValidity() && (submit(), true)),
     busy: (on) => { button.disabled = on; },
@@ -124,9 +133,8 @@ export function form(life, { names, ask, hasRegistry }) {
       const found = await names().catch(() => null);
       if (!found) return;
       partitions = new Map(found);
-      replace(list, found.map(([name]) => h("option", { value: name })));
+      update(list, found.map(([name]) => h("option", { value: name })));
       listPartitions();
-      partition.value = get("partition", "-1");
     },
   };
 }

@@ -17,6 +17,7 @@ import { COLUMNS, warnings } from "./record_rows.js";
 
 export const title = "Records";
 const TAIL_MS = 1000;
+const TOPICS_MS = 5000;
 // Only a page that takes longer than this offers Stop.
 const PATIENCE_MS = 300;
 
@@ -44,6 +45,7 @@ export async function show({ page, main, life, facts }) {
   const said = h("span", { class: "muted said-found", role: "status" });
   const resume = h("button", { type: "button", hidden: true, onclick: goOn }, "Go on");
   const controls = form(life, { names: topicNames, hasRegistry: facts.schema_registry, ask: () => (hideRecord(), ask("anew")) });
+  life.on(controls.element, "input", drawTools);
   const save = h("button", { type: "button", class: "push", disabled: true, title: "Download the listed records as JSON Lines", onclick: exportRows }, "Export");
   const produce = facts.write ? h("button", { type: "button", disabled: true, onclick: openProduce }, "Produce record") : null;
   replace(page, head({ title: "Records" }), controls.element, notices.element, exportNotices.element,
@@ -55,6 +57,7 @@ export async function show({ page, main, life, facts }) {
   }
 
   function openProduce() {
+    if (!controls.submitEdits()) return;
     const { parameters } = current();
     produceRecord({ topic: parameters.get("topic"), partition: Number(parameters.get("partition") ?? -1), maxBytes: facts.max_record_bytes, schemas: facts.schema_registry, done: showProduced });
   }
@@ -144,7 +147,6 @@ export async function show({ page, main, life, facts }) {
   async function read(how, signal) {
     if (how === "anew") {
       pager = null;
-      if (produce) produce.disabled = !current().parameters.get("topic");
       const wanted = question();
       if (wanted.topic) pager = new Pager(wanted, () => draw("running"), placeOf(current().parameters.get("page")));
     }
@@ -162,6 +164,7 @@ export async function show({ page, main, life, facts }) {
     older.disabled = isTurning || !pager?.hasOlder;
     newer.disabled = isTurning || !pager?.hasNewer;
     save.disabled = isTurning || isExporting || !pager?.rows.length;
+    if (produce) produce.disabled = !controls.hasTopic();
     stop.hidden = progress.hidden = !running?.isSlow;
     if (pager?.last) progress.value = pager.progress;
     else progress.removeAttribute("value");
@@ -189,6 +192,8 @@ export async function show({ page, main, life, facts }) {
   const blank = (...lines) => replace(table.blank, empty(...lines));
 
   const turn = (how) => {
+    // The pages of what was asked before are not those of what the form says.
+    if (controls.isEdited()) return controls.submitEdits();
     if (how === "older") setLive(false);
     table.body.scrollTop = 0;
     return ask(how);
@@ -231,7 +236,7 @@ export async function show({ page, main, life, facts }) {
   life.on(document, "keydown", (event) => event.key === "Escape" && !aside.hidden && !event.target.closest("input, select, textarea, dialog") && close());
   life.signal.addEventListener("abort", () => running?.controller.abort());
   live.setAttribute("aria-pressed", String(isLive()));
-  await controls.load();
+  await poll(life, TOPICS_MS, controls.load);
   const wanted = current().parameters.get("record");
   const first = ask("anew").then(() => openLinked(wanted)).catch((error) => error.name === "AbortError" || notices.show([["bad", error.message]]));
   // A search can take long, and the view is usable meanwhile.

@@ -28,7 +28,7 @@ export function createTopic() {
 }
 
 function pairs(text) {
-  const found = {};
+  const found = { __proto__: null };
   for (const line of text.split("\n").map((each) => each.trim()).filter(Boolean)) {
     const [key, ...value] = line.split("=");
     if (!value.length) throw new Error(`${line} is not key=value.`);

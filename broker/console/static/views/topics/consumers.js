@@ -13,7 +13,7 @@ function groupName(row) {
   return row.share ? h("span", { class: "tagged" }, tag("share"), link) : link;
 }
 
-export function consumerTable(life, topic) {
+export function consumerTable(life, topic, { user }) {
   const notices = new Notices();
   let partitions = 0;
   const table = new Table({
@@ -26,7 +26,7 @@ export function consumerTable(life, topic) {
       { key: "partitions", label: "Committed partitions", width: "160px", phone: false, num: true, cell: (row) => `${count(row.partitions)} of ${count(partitions)}` },
       { key: "lag", label: "Lag", width: "110px", phoneWidth: "72px", num: true, value: (row) => row.lag ?? -1, cell: (row) => atLeast(count(row.lag), row.partial) },
     ],
-    empty: empty("No group consumes this topic", "A group that you may describe appears here when it commits an offset or has a member assigned to the topic."),
+    empty: empty(`No group ${user ? "that you may see " : ""}consumes this topic`, "A group that you may describe appears here when it commits an offset or has a member assigned to the topic."),
   });
   table.element.classList.add("tall");
   table.element.hidden = true;

@@ -4,15 +4,15 @@ import { get } from "../../lib/api.js";
 import { h, replace } from "../../lib/dom.js";
 import { count, plural } from "../../lib/format.js";
 import { poll } from "../../lib/live.js";
-import { current, topicAddress } from "../../lib/router.js";
+import { current, textFilter, topicAddress } from "../../lib/router.js";
 import { Table } from "../../lib/table.js";
-import { choice, empty, filter, head, leader, replicas, state, tabs } from "../../lib/widgets.js";
+import { choice, filter, head, leader, noneYet, replicas, state, tabs } from "../../lib/widgets.js";
 import { TABS } from "./topics.js";
 
 export const title = "Partitions";
 const KINDS = [["", "All partitions"], ["behind", "Under-replicated"], ["offline", "Without a leader"], ["moved", "Not led by the preferred replica"]];
 
-export async function show({ page, main, life }) {
+export async function show({ page, main, life, facts }) {
   main.className = "fixed";
   let partitions = [];
   const table = new Table({
@@ -27,7 +27,7 @@ export async function show({ page, main, life }) {
       { key: "replicas", label: "Replicas", width: "minmax(110px, 1fr)", phoneWidth: "100px", sort: false, cell: replicas },
     ],
     all: () => partitions.length,
-    empty: empty("No partitions yet", "The cluster has no topics."),
+    empty: noneYet(facts, "partitions", "They appear here when a topic is created."),
   });
   const draw = () => table.setRows(chosen(partitions));
   replace(page, head({ title: "Topics", tools: [filter(life, "Filter by topic", draw), choice(life, "Which partitions", "kind", KINDS, draw)] }),
@@ -42,6 +42,7 @@ export async function show({ page, main, life }) {
 // The overview and `odradek cluster health` count in the same way: a partition whose only replica is offline has no
 // leader, but is not under-replicated.
 export const TROUBLES = {
+  __proto__: null,
   offline: (row) => row.leader < 0,
   behind: (row) => row.isr.length < row.replicas.length,
   moved: (row) => row.leader >= 0 && row.leader !== row.replicas[0],
@@ -50,9 +51,9 @@ const trouble = (row) => (TROUBLES.offline(row) ? 3 : TROUBLES.behind(row) ? 2 :
 
 function chosen(partitions) {
   const { parameters } = current();
-  const word = (parameters.get("q") ?? "").toLowerCase();
+  const matches = textFilter();
   const wanted = TROUBLES[parameters.get("kind")];
-  return partitions.filter((row) => row.topic.toLowerCase().includes(word) && (!wanted || wanted(row)));
+  return partitions.filter((row) => matches(row.topic) && (!wanted || wanted(row)));
 }
 
 export function partitionState(row) {

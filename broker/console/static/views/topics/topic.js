@@ -7,7 +7,7 @@ import { atLeast, bytes, count, duration, NONE, plural } from "../../lib/format.
 import { poll, pollOne } from "../../lib/live.js";
 import { address, current, topicAddress } from "../../lib/router.js";
 import { Table } from "../../lib/table.js";
-import { absent, button, empty, head, leader, Notices, replicas, stats, tabs } from "../../lib/widgets.js";
+import { absent, aclLink, button, empty, head, leader, Notices, replicas, stats, tabs } from "../../lib/widgets.js";
 import { addPartitions, alterConfig, deleteRecords, deleteTopic, emptyTopic } from "./actions.js";
 import { configTable } from "../configs.js";
 import { consumerTable } from "./consumers.js";
@@ -48,7 +48,7 @@ export async function show({ page, life, args, facts }) {
   const { columns } = table.options;
   const tieredColumns = columns.flatMap((column) => (column.key === "size" ? [{ ...column, label: "Local size" }, ...TIER_COLUMNS] : column));
   const configs = configTable(life, () => latest?.configs, facts.write ? (row) => alterConfig(name, row) : null);
-  const consumers = tab === "consumers" ? consumerTable(life, name) : null;
+  const consumers = tab === "consumers" ? consumerTable(life, name, facts) : null;
   const newest = tab === "records" ? newestRecords(life, name) : null;
   const rates = throughput();
   // The dialogs need what the first response says of the topic.
@@ -58,7 +58,7 @@ export async function show({ page, life, args, facts }) {
     action("Add partitions", addPartitions),
   ];
   const actions = [...additions, action("Delete records", deleteRecords), action("Empty topic", emptyTopic), action("Delete topic", deleteTopic, "danger")];
-  const tools = [h("a", { class: "button", href: address("/records", { topic: name, start: "end" }) }, "Records"), facts.write && actions];
+  const tools = [h("a", { class: "button", href: address("/records", { topic: name, start: "end" }) }, "Records"), aclLink(facts, "Topic", name), facts.write && actions];
   const top = { crumb: ["Topics", "#/topics"], title: name };
   const sub = h("span", { class: "mono faint" });
   replace(page, head({ ...top, sub, tools }), notices.element, numbers, rates.element,

@@ -4,9 +4,9 @@ import { get } from "../../lib/api.js";
 import { h, replace } from "../../lib/dom.js";
 import { atLeast, bytes, count, plural } from "../../lib/format.js";
 import { poll } from "../../lib/live.js";
-import { current, topicAddress } from "../../lib/router.js";
+import { current, textFilter, topicAddress } from "../../lib/router.js";
 import { Table } from "../../lib/table.js";
-import { choice, empty, filter, head, state, tabs } from "../../lib/widgets.js";
+import { choice, filter, head, noneYet, state, tabs } from "../../lib/widgets.js";
 import { createTopic } from "./actions.js";
 
 export const title = "Topics";
@@ -31,7 +31,7 @@ export async function show({ page, main, life, facts }) {
       { key: "size", label: "Size", width: "100px", phone: false, num: true, value: (row) => totalOf(sizes, row), cell: (row) => shown(sizes, row, bytes) },
     ],
     all: () => topics.length,
-    empty: h("div", null, empty("No topics yet", "Produce to a topic to create it, if auto-creation is enabled, or run:", h("code", null, "odradek topics create orders --partitions 3"))),
+    empty: h("div", null, noneYet(facts, "topics", "Produce to a topic to create it, if auto-creation is enabled, or run:", h("code", null, "odradek topics create orders --partitions 3"))),
   });
   const draw = () => table.setRows(chosen(topics));
   const tools = [
@@ -61,9 +61,9 @@ const shown = (totals, row, format) => atLeast(format(totalOf(totals, row)), tot
 
 function chosen(topics) {
   const { parameters } = current();
-  const words = (parameters.get("q") ?? "").toLowerCase().split(/\s+/).filter(Boolean);
+  const matches = textFilter();
   const kind = parameters.get("kind") ?? "";
-  return topics.filter((topic) => words.every((word) => topic.name.toLowerCase().includes(word))
+  return topics.filter((topic) => matches(topic.name)
     && (kind !== "user" || !topic.internal) && (kind !== "trouble" || trouble(topic) > 0));
 }
 
