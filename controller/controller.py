@@ -130,7 +130,9 @@ class Controller(ControllerRequests):
             chance,
         )
         core.drains.count_in(metrics)
-        self._topics = TopicChanges(core)
+        self._on_topics = self._putter("TopicChange", ControllerState.TOPIC_CHANGE, self._topics_changed)
+        self._on_deletions = self._putter("TopicDeletion", ControllerState.TOPIC_DELETION, self._deletion_requested)
+        self._topics = TopicChanges(core, self._on_topics, self._on_deletions)
         self._deletion = TopicDeletion(core, self._topics.unwatch)
         self._reassignment = Reassignment(core, self._deletion)
         self._widening = Widening(core, self._reassignment)
@@ -313,27 +315,32 @@ class Controller(ControllerRequests):
         self._topics.deletion_requested(self._deletion)
         self._reassignment.end_deleted()
 
+    def _moves_requested(self) -> None:
+        self._topics.catch_up()
+        self._reassignment.from_znode()
+
     @property
     def _child_handlers(self) -> list[ChildHandler]:
         """Return the handlers of the znodes whose children the active controller watches."""
         state = ControllerState
         table = (
             (paths.BROKER_IDS, "BrokerChange", state.BROKER_CHANGE, self._brokers.brokers_changed),
-            (paths.TOPICS, "TopicChange", state.TOPIC_CHANGE, self._topics_changed),
-            (paths.DELETE_TOPICS, "TopicDeletion", state.TOPIC_DELETION, self._deletion_requested),
             (paths.LOG_DIR_EVENTS, "LogDirEventNotification", state.LOG_DIR_CHANGE, self._brokers.log_dirs_failed),
             (paths.ISR_CHANGES, "IsrChangeNotification", state.ISR_CHANGE, self._isr.notified),
         )
-        return [ChildHandler(path, self._putter(name, kind, process)) for path, name, kind, process in table]
+        handlers = [ChildHandler(path, self._putter(name, kind, process)) for path, name, kind, process in table]
+        return [
+            *handlers,
+            ChildHandler(paths.TOPICS, self._on_topics),
+            ChildHandler(paths.DELETE_TOPICS, self._on_deletions),
+        ]
 
     @property
     def _request_handlers(self) -> list[DataHandler]:
         """Return the handlers of the znodes whose creation asks the active controller for work."""
         state = ControllerState
         elect = self._putter("ReplicaLeaderElection(znode)", state.MANUAL_LEADER_BALANCE, self._elections.from_znode)
-        move = self._putter(
-            "ZkPartitionReassignment", state.ALTER_PARTITION_REASSIGNMENT, self._reassignment.from_znode
-        )
+        move = self._putter("ZkPartitionReassignment", state.ALTER_PARTITION_REASSIGNMENT, self._moves_requested)
         return [
             DataHandler(paths.PREFERRED_ELECTION, on_created=elect),
             DataHandler(paths.REASSIGN_PARTITIONS, on_created=move),

@@ -7,7 +7,8 @@ unless another writer has come between.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
+from copy import copy
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -70,6 +71,19 @@ class ConfigAdmin:
         self._passwords = passwords
         self._zk = zk
         self._admin = admin
+        self._unwritten: dict[str, tuple[Mapping[str, str], int]] | None = None
+
+    def for_topics(self, topics: Collection[str], *, will_write: bool) -> ConfigAdmin:
+        """An admin for one portion of a request. It reads these topics together, and writes them only in `flush`."""
+        kinds = [paths.topic_config, paths.topic, paths.delete_topic] if will_write else [paths.topic_config]
+        admin = copy(self)
+        reader = self._zk.reading_ahead(path_of(each) for path_of in kinds for each in topics)
+        admin._zk, admin._unwritten = reader, {}  # noqa: SLF001
+        return admin
+
+    def flush(self) -> dict[str, Exception]:
+        """Write the topics' configs that `for_topics` has kept back. Returns the errors, such as conflicts."""
+        return self._admin.change_topic_configs(self._unwritten or {})
 
     def stored(self, resource_type: int, name: str) -> dict[str, str]:
         """The overrides that ZooKeeper has for a resource that is no logger, passwords in clear.
@@ -229,8 +243,12 @@ class ConfigAdmin:
             raise ApiError(ErrorCode.INVALID_CONFIG, str(error)) from None
         except ConfigError as error:
             raise ApiError(ErrorCode.INVALID_CONFIG, _invalid(topic, error)) from None
-        if not validate_only:
+        if validate_only:
+            return
+        if self._unwritten is None:
             self._admin.change_configs(f"topics/{topic}", overrides, version)
+        else:
+            self._unwritten[topic] = overrides, version
 
     def write_broker(
         self, name: str, overrides: Mapping[str, str], *, validate_only: bool, version: int = ANY_VERSION

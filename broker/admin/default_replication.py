@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -13,6 +13,7 @@ from odradek.controller.elections.quorum import DEFAULT_REPLICAS, default_min_is
 from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.controller.topics.admin import AdminZkClient
 from odradek.controller.zk.session import ZkError
+from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import ReplicaAssignment
 from odradek.timer.scheduler import Scheduler
 
@@ -91,17 +92,25 @@ class DefaultReplication:
         machines = min(factor, len(self._machines(self._with_partners(live))))
         return _with_default(entry, default_min_isr(machines))
 
-    def of_topic(self, topic: str, entry: ConfigEntry) -> ConfigEntry:
-        """Return a topic's config entry with the default that is in effect."""
-        if entry.source is not Source.DEFAULT or entry.name not in (MIN_ISR, FLUSH):
-            return entry
-        if entry.name == FLUSH:
-            return _with_default(entry, 1) if self.syncs else entry
-        partitions = self._metadata_cache.snapshot.topics.get(topic, {}).values()
-        if all(len(each.replicas) < DEFAULT_REPLICAS for each in partitions):
-            return entry
-        # The metadata does not tell which replicas are being added.
-        return _with_default(entry, self.min_isr_of(self._zk_admin.assignments(topic)))
+    def of_topics(self, topics: Iterable[str]) -> Callable[[str, ConfigEntry], ConfigEntry]:
+        """Return what gives the config entries of these topics the defaults that are in effect.
+
+        The assignments are read from ZooKeeper, since the metadata does not tell which replicas are being added.
+        """
+        known = self._metadata_cache.snapshot.topics
+        wide = {
+            it for it in topics if any(len(each.replicas) >= DEFAULT_REPLICAS for each in known.get(it, {}).values())
+        }
+        reader = self._zk_admin.reading_ahead(map(paths.topic, sorted(wide)))
+
+        def in_effect(topic: str, entry: ConfigEntry) -> ConfigEntry:
+            if entry.name not in (MIN_ISR, FLUSH) or entry.source is not Source.DEFAULT:
+                return entry
+            if entry.name == FLUSH:
+                return _with_default(entry, 1) if self.syncs else entry
+            return _with_default(entry, self.min_isr_of(reader.assignments(topic))) if topic in wide else entry
+
+        return in_effect
 
     def min_isr_of(self, assignments: Iterable[ReplicaAssignment]) -> int:
         """The highest default among a topic's partitions."""

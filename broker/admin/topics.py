@@ -8,22 +8,22 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
-from odradek.broker.admin.default_replication import FLUSH, MIN_ISR, DefaultReplication
+from odradek.broker.admin.creation import DEFAULT, Creation, portions_of
+from odradek.broker.admin.default_replication import DefaultReplication
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.cluster.zookeeper_errors import client_error_of
 from odradek.broker.config.kafka4 import never
 from odradek.broker.config.keys.definition import ConfigError
-from odradek.broker.config.tiering import refuse_internal
 from odradek.broker.config.topic_config import validate_topic_overrides
+from odradek.controller.zk.read_ahead import in_portions
 from odradek.controller.zk.session import ZkError
-from odradek.controller.zk.znodes.payloads import ReplicaAssignment
+from odradek.controller.zk.znodes import paths
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsTopic, CreatePartitionsTopicResult
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfigs, CreatableTopicResult
-from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreatableTopicResult
 from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock
 from odradek.timer.purgatory import DelayedOperation, Purgatory
@@ -41,8 +41,6 @@ _WAITING_SHARE = 0.8
 still receive the reason if an unresponsive broker blocks the deletion."""
 
 _Results = dict[str, CreatableTopicResult]
-
-_DEFAULT = -1
 
 Charge = Callable[[int], None]
 """Told how many partitions are made or deleted, before they are. May raise THROTTLING_QUOTA_EXCEEDED."""
@@ -147,15 +145,15 @@ class CreationRetries:
     Each connection has at most one request waiting here.
     """
 
-    def __init__(self, is_freed_soon: Callable[[str], bool], scheduler: Scheduler, clock: Clock) -> None:
-        self._is_freed_soon = is_freed_soon
+    def __init__(self, freed_soon: Callable[[Sequence[str]], set[str]], scheduler: Scheduler, clock: Clock) -> None:
+        self._freed_soon = freed_soon
         self._scheduler = scheduler
         self._clock = clock
 
     def run(
         self,
         topics: Sequence[CreatableTopic],
-        create: Callable[[CreatableTopic], CreatableTopicResult],
+        create: Callable[[Sequence[CreatableTopic]], _Results],
         timeout_ms: int,
         on_done: Callable[[_Results, int], None],
     ) -> None:
@@ -164,10 +162,10 @@ class CreationRetries:
         results: _Results = {}
 
         def attempt(pending: Sequence[CreatableTopic], backoff_ms: int) -> None:
-            results.update((topic.name, create(topic)) for topic in pending)
+            results.update(create(pending))
             waited_ms = int(self._clock.monotonic_ms() - started_ms)
             has_time = waited_ms + backoff_ms <= timeout_ms * _WAITING_SHARE
-            if has_time and (blocked := [topic for topic in pending if self._is_blocked(results[topic.name])]):
+            if has_time and (blocked := self._blocked(pending, results)):
                 retry = partial(attempt, blocked, _BACKOFF_MS.following(backoff_ms))
                 self._scheduler.schedule_once("topic creation", retry, backoff_ms)
             else:
@@ -175,12 +173,14 @@ class CreationRetries:
 
         attempt(topics, _BACKOFF_MS.first)
 
-    def _is_blocked(self, result: CreatableTopicResult) -> bool:
+    def _blocked(self, topics: Sequence[CreatableTopic], results: _Results) -> list[CreatableTopic]:
+        taken = [each.name for each in topics if results[each.name].error_code == ErrorCode.TOPIC_ALREADY_EXISTS]
         try:
-            return result.error_code == ErrorCode.TOPIC_ALREADY_EXISTS and self._is_freed_soon(result.name)
+            freed = self._freed_soon(taken)
         except ZkError as error:
-            logger.info("cannot check whether topic %s is being deleted: %s", result.name, error)
-            return False
+            logger.info("cannot check whether topics are being deleted: %s", error)
+            return []
+        return [each for each in topics if each.name in freed]
 
 
 def _failure(error: Exception, action: str) -> tuple[ErrorCode, str | None]:
@@ -257,16 +257,16 @@ class TopicAdmin:
 
         The `configs` of a result are the defaults that depend on the topic's replicas.
         """
-        create_one = partial(self._create_one, validate_only=validate_only, charge=charge)
+        create_all = partial(self._create_all, validate_only=validate_only, charge=charge)
 
         def await_leaders(results: _Results, left_ms: int) -> None:
             good = {name: each.num_partitions for name, each in results.items() if each.error_code == ErrorCode.NONE}
             self._respond_with_leaders(results, {} if validate_only else good, left_ms, partial(respond, results))
 
         if self._retries is None:
-            await_leaders({topic.name: create_one(topic) for topic in topics}, timeout_ms)
+            await_leaders(create_all(topics), timeout_ms)
         else:
-            self._retries.run(topics, create_one, timeout_ms, await_leaders)
+            self._retries.run(topics, create_all, timeout_ms, await_leaders)
 
     def _respond_with_leaders(
         self, results: Mapping[str, HasError], counts: dict[str, int], timeout_ms: int, respond: Callable[[], None]
@@ -280,71 +280,36 @@ class TopicAdmin:
             results[name].error_code = ErrorCode.REQUEST_TIMED_OUT
         respond()
 
-    def _create_one(self, topic: CreatableTopic, validate_only: bool, charge: Charge) -> CreatableTopicResult:
-        name = topic.name
-        try:
-            topic_id, assignment = self.create_topic(
-                name,
-                topic.num_partitions,
-                topic.replication_factor,
-                {entry.name: entry.value for entry in topic.configs},
-                {entry.partition_index: entry.broker_ids for entry in topic.assignments},
-                validate_only=validate_only,
-                charge=charge,
-            )
-            defaults = {MIN_ISR: self.defaults.min_isr_of(ReplicaAssignment(tuple(it)) for it in assignment.values())}
-            defaults |= {FLUSH: 1} if self.defaults.syncs else {}
-        except Exception as error:
-            code, message = _failure(error, f"creating topic {name}")
-            return CreatableTopicResult(name=name, error_code=code, error_message=message, configs=[])
-        return CreatableTopicResult(
-            name=name,
-            error_message=None,
-            topic_id=topic_id or ZERO_UUID,
-            num_partitions=len(assignment),
-            replication_factor=len(next(iter(assignment.values()))),
-            configs=[CreatableTopicConfigs(name=name, value=str(value)) for name, value in defaults.items()],
-        )
+    def _create_all(self, topics: Sequence[CreatableTopic], validate_only: bool, charge: Charge) -> _Results:
+        results: _Results = {}
+        for portion in portions_of(topics):
+            creation = self._creation(charge)
+            for name, outcome in creation.run(portion, validate_only=validate_only).items():
+                if isinstance(outcome, Exception):
+                    code, message = _failure(outcome, f"creating topic {name}")
+                    outcome = CreatableTopicResult(name=name, error_code=code, error_message=message, configs=[])
+                results[name] = outcome
+        return results
 
     def create_topic(
         self,
         name: str,
-        num_partitions: int = _DEFAULT,
-        replication_factor: int = _DEFAULT,
+        num_partitions: int = DEFAULT,
+        replication_factor: int = DEFAULT,
         configs: Mapping[str, str | None] | None = None,
-        assignments: Mapping[int, Sequence[int]] | None = None,
         *,
-        validate_only: bool = False,
         charge: Charge = free,
-    ) -> tuple[bytes | None, Mapping[int, Sequence[int]]]:
-        """Check everything, then write the topic. Returns its id (if written) and assignment. Raises `ApiError`."""
-        if self._metadata_cache.contains_topic(name):
-            raise ApiError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.")
-        overrides = {key: value for key, value in (configs or {}).items() if value is not None}
-        if nulls := [key for key in configs or () if key not in overrides]:
-            raise ApiError(ErrorCode.INVALID_CONFIG, f"Null value not supported for topic configs: {','.join(nulls)}")
-        refuse_internal(name, overrides)
-        assignment: Mapping[int, Sequence[int]]
-        if assignments:
-            if num_partitions != _DEFAULT or replication_factor != _DEFAULT:
-                raise ApiError(
-                    ErrorCode.INVALID_REQUEST,
-                    "Both numPartitions or replicationFactor and replicasAssignments were set. Both cannot be used at "
-                    "the same time.",
-                )
-            assignment = assignments
-        else:
-            assignment = self._place(name, num_partitions, replication_factor)
-        if validate_only or charge is not free:
-            self._zk_admin.validate_new_topic(name, assignment, overrides)
-        if validate_only:
-            return None, assignment
-        charge(len(assignment))
-        is_default = not assignments and replication_factor == _DEFAULT
-        may_widen = is_default and self.defaults.may_widen(name, len(assignment[0]))
-        topic_id = self._zk_admin.create_topic(name, assignment, overrides, may_widen=may_widen)
-        logger.info("created topic %s with %d partitions: %s", name, len(assignment), dict(assignment))
-        return topic_id, assignment
+    ) -> None:
+        """Check everything, then write the topic. Raises `ApiError`."""
+        entries = [CreatableTopicConfig(name=key, value=value) for key, value in (configs or {}).items()]
+        topic = CreatableTopic(
+            name=name, num_partitions=num_partitions, replication_factor=replication_factor, configs=entries
+        )
+        if isinstance(outcome := self._creation(charge).run([topic])[name], Exception):
+            raise outcome
+
+    def _creation(self, charge: Charge) -> Creation:
+        return Creation(self._config, self._zk_admin, self._metadata_cache, self.defaults, charge)
 
     def is_to_stay(self, name: str) -> bool:
         """Whether ZooKeeper confirms that the topic exists and is not marked for deletion."""
@@ -352,19 +317,6 @@ class TopicAdmin:
             return not self._zk_admin.is_deleted(name)
         except ZkError:
             return False
-
-    def _place(self, name: str, num_partitions: int, replication_factor: int) -> Mapping[int, Sequence[int]]:
-        brokers = {broker.id: broker.rack for broker in self._metadata_cache.snapshot.brokers.values()}
-        partitions = self._config.get_int("num.partitions") if num_partitions == _DEFAULT else num_partitions
-        absent = self.defaults.absent(brokers) if replication_factor == _DEFAULT else []
-        factor = self.defaults.factor(brokers, absent) if replication_factor == _DEFAULT else replication_factor
-        try:
-            return self._zk_admin.place(brokers, partitions, factor, absent=absent)
-        except ApiError:
-            # Where brokers are missing in what this one has been told, the topic may be too.
-            if self._zk_admin.topic_exists(name):
-                raise ApiError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.") from None
-            raise
 
     # ------------------------------------------------------------------ grow
 
@@ -380,21 +332,22 @@ class TopicAdmin:
         brokers = {broker.id: broker.rack for broker in self._metadata_cache.snapshot.brokers.values()}
         results: dict[str, CreatePartitionsTopicResult] = {}
         counts: dict[str, int] = {}
-        for topic in topics:
-            result = results[topic.name] = CreatePartitionsTopicResult(name=topic.name)
-            assignments = None
-            if topic.assignments is not None:
-                assignments = [entry.broker_ids for entry in topic.assignments]
-            try:
-                absent = self.defaults.absent(brokers)
-                add = partial(self._zk_admin.add_partitions, topic.name, topic.count, brokers, assignments)
-                if charge is not free and not validate_only:
-                    charge(len(add(validate_only=True, absent=absent)))
-                add(validate_only=validate_only, absent=absent)
-            except Exception as error:
-                result.error_code, result.error_message = _failure(error, f"adding partitions to {topic.name}")
-            else:
-                counts[topic.name] = topic.count
+        absent = cache(partial(self.defaults.absent, brokers))
+        for portion in in_portions(topics):
+            # A version does not show that a topic has been recreated, so each is read just before its write.
+            admin = self._zk_admin.reading_ahead(paths.topic(each.name) for each in portion if validate_only)
+            for topic in portion:
+                result = results[topic.name] = CreatePartitionsTopicResult(name=topic.name)
+                assignments = None if topic.assignments is None else [each.broker_ids for each in topic.assignments]
+                try:
+                    add = partial(admin.add_partitions, topic.name, topic.count, brokers, assignments, absent=absent())
+                    if charge is not free and not validate_only:
+                        charge(len(add(validate_only=True)))
+                    add(validate_only=validate_only)
+                except Exception as error:
+                    result.error_code, result.error_message = _failure(error, f"adding partitions to {topic.name}")
+                else:
+                    counts[topic.name] = topic.count
         self._respond_with_leaders(results, {} if validate_only else counts, timeout_ms, partial(respond, results))
 
     # ------------------------------------------------------------------ delete
@@ -407,7 +360,10 @@ class TopicAdmin:
         charge: Charge = free,
     ) -> None:
         """Mark topics for deletion; `respond` is called when they are gone from the metadata, or at the timeout."""
-        results = {name: self._delete_one(name, charge) for name in topics}
+        results = dict.fromkeys(topics, ErrorCode.NONE)
+        for portion in in_portions(topics):
+            for name, error in self._delete_portion(portion, charge).items():
+                results[name] = _failure(error, f"deleting topic {name}")[0]
         good = [name for name, error in results.items() if error is ErrorCode.NONE]
         if good and timeout_ms > 0:
             operation = DelayedDeleteTopics(timeout_ms, results, self._metadata_cache, lambda: respond(results))
@@ -416,10 +372,11 @@ class TopicAdmin:
         results.update(dict.fromkeys(good, ErrorCode.REQUEST_TIMED_OUT))
         respond(results)
 
-    def _delete_one(self, name: str, charge: Charge) -> ErrorCode:
-        try:
-            charge(len(self._metadata_cache.snapshot.topics.get(name, ())))
-            self._zk_admin.delete_topic(name)
-        except Exception as error:
-            return _failure(error, f"deleting topic {name}")[0]
-        return ErrorCode.NONE
+    def _delete_portion(self, topics: Sequence[str], charge: Charge) -> dict[str, Exception]:
+        errors: dict[str, Exception] = {}
+        for name in topics:
+            try:
+                charge(len(self._metadata_cache.snapshot.topics.get(name, ())))
+            except Exception as error:
+                errors[name] = error
+        return errors | self._zk_admin.delete_topics([name for name in topics if name not in errors])

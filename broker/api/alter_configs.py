@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 
-from odradek.broker.admin.configs import CLIENT_METRICS_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
+from odradek.broker.admin.configs import CLIENT_METRICS_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, ConfigAdmin
 from odradek.broker.requests.checks.config_resources import (
     alter_each,
     altered,
@@ -44,11 +44,13 @@ def _audit(call: Call[AlterConfigsRequest], response: AlterConfigsResponse) -> I
 
 @api(ApiKey.ALTER_CONFIGS, versions=(0, 2), audit=Audit(_audit), error_form=_error_form)
 def handle(call: Call[AlterConfigsRequest]) -> AlterConfigsResponse | None:
-    answers = alter_each(call.request.resources, partial(_alter, call), AlterConfigsResourceResponse)
+    answers = alter_each(
+        call.broker.config_admin, call.request.resources, partial(_alter, call), AlterConfigsResourceResponse
+    )
     return once_configured(call, AlterConfigsResponse(responses=answers), answers, replaces_all=True)
 
 
-def _alter(call: Call[AlterConfigsRequest], resource: AlterConfigsResource) -> None:
+def _alter(call: Call[AlterConfigsRequest], admin: ConfigAdmin, resource: AlterConfigsResource) -> None:
     overrides: dict[str, str] = {}
     for config in resource.configs:
         if config.name in overrides:
@@ -56,7 +58,7 @@ def _alter(call: Call[AlterConfigsRequest], resource: AlterConfigsResource) -> N
         if config.value is None:
             raise ApiError(ErrorCode.INVALID_REQUEST, f"Null value not supported for : {config.name}")
         overrides[config.name] = config.value
-    admin, validate_only = call.broker.config_admin, call.request.validate_only
+    validate_only = call.request.validate_only
     authorize_alter_configs(call, resource.resource_type, resource.resource_name)
     with suppress(ApiError, ValueError):  # the write has the error for a bad name
         if admin.stored(resource.resource_type, resource.resource_name) == overrides:

@@ -15,6 +15,7 @@ from odradek.broker.requests.checks.access import require_controller
 from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.session import SessionExpiredError
 from odradek.controller.zk.znodes import paths
 from odradek.network.protocol.api import ApiKey
@@ -37,9 +38,9 @@ def _failed(name: str, code: ErrorCode, message: str | None = None) -> CreatePar
     return CreatePartitionsTopicResult(name=name, error_code=code, error_message=message)
 
 
-def _is_being_deleted(call: Call[CreatePartitionsRequest], name: str) -> bool:
+def _is_being_deleted(zk: ZkClient, name: str) -> bool:
     try:
-        return call.broker.zk.topic_marked_for_deletion(name)
+        return zk.topic_marked_for_deletion(name)
     except SessionExpiredError:
         raise ApiError(ErrorCode.NOT_CONTROLLER) from None
 
@@ -55,6 +56,7 @@ def _audit(call: Call[CreatePartitionsRequest], response: CreatePartitionsRespon
 @api(ApiKey.CREATE_PARTITIONS, versions=(0, 3), audit=Audit(_audit), error_form=_error_form, needs_brokers=True)
 def handle(call: Call[CreatePartitionsRequest]) -> None:
     require_controller(call)
+    zk = call.broker.zk.reading_ahead(paths.delete_topic(each.name) for each in call.request.topics)
     request, broker = call.request, call.broker
     counts = Counter(topic.name for topic in request.topics)
     failed: dict[str, CreatePartitionsTopicResult] = {}
@@ -67,7 +69,7 @@ def handle(call: Call[CreatePartitionsRequest]) -> None:
             failed[name] = _failed(name, ErrorCode.INVALID_REQUEST, "Duplicate topic in request.")
         elif not broker.authorizer.authorize(call.connection, Operation.ALTER, ResourceType.TOPIC, name):
             failed[name] = _failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-        elif _is_being_deleted(call, name):
+        elif _is_being_deleted(zk, name):
             # Kafka 4 has no such state: there, the topic is gone when DeleteTopics returns.
             code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if broker.has_kafka4() else ErrorCode.INVALID_TOPIC_EXCEPTION
             failed[name] = _failed(name, code, "The topic is queued for deletion.")

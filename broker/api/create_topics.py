@@ -17,7 +17,7 @@ from functools import partial
 
 from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.broker.admin.topics import free
-from odradek.broker.config.dynamic.view import Source
+from odradek.broker.config.dynamic.view import ConfigEntry, Source
 from odradek.broker.requests.checks.access import may_create_topic, require_controller
 from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.config_resources import shown_values
@@ -75,8 +75,9 @@ def handle(call: Call[CreateTopicsRequest]) -> None:
             good.append(topic)
 
     def respond(results: dict[str, CreatableTopicResult]) -> None:
+        inherited = call.broker.config_view.topic_entries({})
         for topic in good:
-            _finish(call, topic, results[topic.name])
+            _finish(call, topic, results[topic.name], inherited)
         everything = {**failed, **results}
         for name, result in failed.items():
             if not _may_see_configs(call, name):
@@ -87,7 +88,9 @@ def handle(call: Call[CreateTopicsRequest]) -> None:
     call.broker.topic_admin.create(good, request.timeout_ms, request.validate_only, respond, charge)
 
 
-def _finish(call: Call[CreateTopicsRequest], topic: CreatableTopic, result: CreatableTopicResult) -> None:
+def _finish(
+    call: Call[CreateTopicsRequest], topic: CreatableTopic, result: CreatableTopicResult, inherited: list[ConfigEntry]
+) -> None:
     if result.error_code != ErrorCode.NONE:
         result.num_partitions = result.replication_factor = -1
         result.configs = []
@@ -107,7 +110,7 @@ def _finish(call: Call[CreateTopicsRequest], topic: CreatableTopic, result: Crea
             config_source=entry.source,
             is_sensitive=entry.sensitive,
         )
-        for entry in call.broker.config_view.topic_entries(overrides)
+        for entry in call.broker.config_view.with_overrides(inherited, overrides)
     ]
 
 

@@ -31,6 +31,7 @@ from odradek.broker.requests.checks.origins import describe_origins
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.controller.topic_names import check_topic_name
+from odradek.controller.zk.read_ahead import in_portions
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_configs import (
@@ -70,34 +71,56 @@ def handle(call: Call[DescribeConfigsRequest]) -> DescribeConfigsResponse:
         raise ApiError(ErrorCode.INVALID_REQUEST)
     if GROUP_RESOURCE in types:
         require_group_configs(call)
-    inherited = call.broker.config_view.topic_entries({}) if TOPIC_RESOURCE in types else []
-    return DescribeConfigsResponse(results=[_describe(call, each, inherited) for each in call.request.resources])
+    results: list[DescribeConfigsResult] = []
+    for portion in in_portions(call.request.resources):
+        topics = _Topics(call, [each.resource_name for each in portion if each.resource_type == TOPIC_RESOURCE])
+        results += (_describe(call, each, topics) for each in portion)
+    return DescribeConfigsResponse(results=results)
+
+
+class _Topics:
+    """Describes the topics of one portion of a request, which share their reads and the entries that they inherit."""
+
+    def __init__(self, call: Call[DescribeConfigsRequest], names: list[str]) -> None:
+        self._call, broker = call, call.broker
+        known = list(filter(broker.metadata_cache.contains_topic, names))
+        self._admin = broker.config_admin.for_topics(known, will_write=False)
+        self._in_effect = broker.topic_admin.defaults.of_topics(known)
+        self._known = set(known)
+        self._inherited = broker.config_view.topic_entries({}) if known else []
+        self._shared = {id(each): _result(call, each) for each in self._inherited}
+
+    def entries(self, name: str) -> list[ConfigEntry]:
+        """Authorize a topic, and return its config entries."""
+        require(self._call, Operation.DESCRIBE_CONFIGS, ResourceType.TOPIC, name)
+        check_topic_name(name)
+        if name not in self._known:
+            raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        entries = self._call.broker.config_view.with_overrides(
+            self._inherited, self._admin.stored(TOPIC_RESOURCE, name)
+        )
+        return [self._in_effect(name, each) for each in entries]
+
+    def result(self, entry: ConfigEntry) -> DescribeConfigsResourceResult:
+        return self._shared.get(id(entry)) or _result(self._call, entry)
 
 
 def _describe(
-    call: Call[DescribeConfigsRequest], resource: DescribeConfigsResource, inherited: list[ConfigEntry]
+    call: Call[DescribeConfigsRequest], resource: DescribeConfigsResource, topics: _Topics
 ) -> DescribeConfigsResult:
+    is_topic = resource.resource_type == TOPIC_RESOURCE
     try:
-        entries = _entries(call, resource, inherited)
+        entries = topics.entries(resource.resource_name) if is_topic else _entries(call, resource)
     except Exception as error:
         return _answer(resource, *failure_of(error, resource))
     answer, wanted = _answer(resource, ErrorCode.NONE), set(resource.configuration_keys or ())
-    answer.configs = [_result(call, entry) for entry in entries if not wanted or entry.name in wanted]
+    answer.configs = [topics.result(entry) for entry in entries if not wanted or entry.name in wanted]
     return answer
 
 
-def _entries(
-    call: Call[DescribeConfigsRequest], resource: DescribeConfigsResource, inherited: list[ConfigEntry]
-) -> Iterable[ConfigEntry]:
-    """Authorize a resource, and return its config entries. `inherited` has the configs of a topic without overrides."""
+def _entries(call: Call[DescribeConfigsRequest], resource: DescribeConfigsResource) -> Iterable[ConfigEntry]:
+    """Authorize a resource that is no topic, and return its config entries."""
     broker, name = call.broker, resource.resource_name
-    if resource.resource_type == TOPIC_RESOURCE:
-        require(call, Operation.DESCRIBE_CONFIGS, ResourceType.TOPIC, name)
-        check_topic_name(name)
-        if not broker.metadata_cache.contains_topic(name):
-            raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-        entries = broker.config_view.with_overrides(inherited, broker.config_admin.stored(TOPIC_RESOURCE, name))
-        return [broker.topic_admin.defaults.of_topic(name, each) for each in entries]
     if resource.resource_type == GROUP_RESOURCE:
         require(call, Operation.DESCRIBE_CONFIGS, ResourceType.GROUP, name)
         if name == "":

@@ -16,6 +16,7 @@ from odradek.broker.admin.configs import (
     LOGGER_RESOURCE,
     SET,
     SUBTRACT,
+    ConfigAdmin,
     Operation,
 )
 from odradek.broker.config.dynamic import loggers
@@ -69,7 +70,9 @@ def _audit(call: Call[IncrementalAlterConfigsRequest], response: IncrementalAlte
 def handle(call: Call[IncrementalAlterConfigsRequest]) -> IncrementalAlterConfigsResponse | None:
     if not call.request.resources and (wanted := carried(call.request, TopicOrigins)) is not None:
         return IncrementalAlterConfigsResponse(unknown_tags=tags_of(alter_origins(call, wanted)))
-    answers = alter_each(call.request.resources, partial(_alter, call), AlterConfigsResourceResponse)
+    answers = alter_each(
+        call.broker.config_admin, call.request.resources, partial(_alter, call), AlterConfigsResourceResponse
+    )
     return once_configured(call, IncrementalAlterConfigsResponse(responses=answers), answers, replaces_all=False)
 
 
@@ -87,9 +90,9 @@ def _operations(resource: AlterConfigsResource) -> list[Operation]:
     return operations
 
 
-def _alter(call: Call[IncrementalAlterConfigsRequest], resource: AlterConfigsResource) -> None:
+def _alter(call: Call[IncrementalAlterConfigsRequest], admin: ConfigAdmin, resource: AlterConfigsResource) -> None:
     operations = _operations(resource)
-    admin, name, validate_only = call.broker.config_admin, resource.resource_name, call.request.validate_only
+    name, validate_only = resource.resource_name, call.request.validate_only
     if resource.resource_type == LOGGER_RESOURCE:
         expected = f"Expected {call.broker.broker_id}"
         admin.check_own_broker(name, "Node", f"Unexpected node id. {expected}, but received")
@@ -100,8 +103,7 @@ def _alter(call: Call[IncrementalAlterConfigsRequest], resource: AlterConfigsRes
     else:
         authorize_alter_configs(call, resource.resource_type, name)
         differs = admin.alter(resource.resource_type, name, operations, validate_only=validate_only)
-    if not differs:
-        call.unchanged.add((resource.resource_type, name))
+    (call.unchanged.discard if differs else call.unchanged.add)((resource.resource_type, name))
 
 
 def _alter_loggers(operations: list[Operation], *, validate_only: bool) -> None:

@@ -166,7 +166,7 @@ class _LocalAdmin(AdminZkClient):
 
     def __init__(self, log_dirs: Sequence[str], zk: ZkClient, **options: Any) -> None:
         super().__init__(zk, **options)
-        self._log_dirs, self._zk = log_dirs, zk
+        self._log_dirs = log_dirs
         self.known_case: bool | None = None
         """The result of `ignores_case` at the start. Later a disk may hang, and must not hold up new topics."""
 
@@ -178,7 +178,7 @@ class _LocalAdmin(AdminZkClient):
     def validate_new_topic(self, topic: str, assignment: Assignment, config: Mapping[str, str]) -> None:
         super().validate_new_topic(topic, assignment, config)
         if self.ignores_case():
-            for other in self._zk.topic_names():
+            for other in self._client.topic_names():
                 if other != topic and other.lower() == topic.lower():
                     raise ApiError(
                         ErrorCode.INVALID_TOPIC_EXCEPTION,
@@ -209,14 +209,13 @@ def _make_topic_admin(context: BrokerContext, scheduler: Scheduler | None = None
         context.zk_admin.known_case = context.zk_admin.ignores_case()
     purgatory = start_purgatory(context, "topic")
     retries = (
-        None if scheduler is None else CreationRetries(partial(_is_name_freed_soon, context), scheduler, context.clock)
+        None if scheduler is None else CreationRetries(partial(_names_freed_soon, context), scheduler, context.clock)
     )
     return TopicAdmin(config, context.zk_admin, context.metadata_cache, purgatory, retries=retries)
 
 
-def _is_name_freed_soon(context: BrokerContext, topic: str) -> bool:
-    """Whether the topic is gone or being deleted, unless an offline replica or a reassignment postpones that."""
-    controller = context.controller
-    if controller is not None and topic in controller.context.topics_ineligible:  # lock-free: one membership test
-        return False
-    return context.zk_admin.is_deleted(topic)
+def _names_freed_soon(context: BrokerContext, topics: Sequence[str]) -> set[str]:
+    """The topics that are gone or being deleted, unless an offline replica or a reassignment postpones that."""
+    postponed = () if context.controller is None else context.controller.context.topics_ineligible
+    topics = [each for each in topics if each not in postponed]  # lock-free: only membership tests
+    return set(filter(context.zk_admin.for_names(topics).is_deleted, topics))

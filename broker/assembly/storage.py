@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 
 from odradek.broker.assembly.deletion_checks import SWITCH, DefaultRetention, DeletionCheck, find_assignment
@@ -16,6 +17,10 @@ from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.conversion_queue import ConversionQueue
 from odradek.broker.requests.fetch_session_cache import Bounds, SessionCache
+from odradek.controller.zk.client import ZkClient
+from odradek.controller.zk.session import ZkError
+from odradek.controller.zk.znodes import paths
+from odradek.controller.zk.znodes.payloads import PayloadError
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.conversion_process import IS_POSSIBLE
 from odradek.timer.executor import ThreadExecutor
@@ -32,11 +37,18 @@ def make_log_manager(
     if context.tiering is None:
         refuse_start(name for name in known if is_tiered(known[name]) and not zk.topic_marked_for_deletion(name))
 
-    def read_overrides(topic: str) -> Mapping[str, str]:
-        overrides = known[topic] if topic in known else zk.topic_config(topic)
+    def read_overrides(topic: str, reader: ZkClient = zk) -> Mapping[str, str]:
+        overrides = known[topic] if topic in known else reader.topic_config(topic)
         if context.tiering is None:
             report_missing_store(topic, overrides)
         return overrides
+
+    def read_together(names: Sequence[str]) -> dict[str, Mapping[str, str]]:
+        reader, found = zk.reading_ahead(map(paths.topic_config, names)), {}
+        with suppress(ZkError, PayloadError):  # the creation of the log reads again, and reports the error
+            for name in names:
+                found[name] = read_overrides(name, reader)
+        return found
 
     manager = LogManager(
         config.log_dirs,
@@ -55,6 +67,7 @@ def make_log_manager(
         workers=context.workers,
     )
 
+    manager.topic_configs.read_together = read_together
     manager.env.removable_below = lambda _: 0  # until the other replicas can be asked
     if not config.get_bool(SWITCH):
         manager.env.spares_expired = DefaultRetention(config, manager.topic_overrides).spares

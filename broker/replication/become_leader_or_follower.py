@@ -194,8 +194,10 @@ class RoleChanges:
             if isinstance(change, _Change):
                 change.partition.default_min_isr = default_min_isr(self._machine_count(state))
                 (leaders if self._leads(change) else followers).append(change)
-        self._make_leaders(part, leaders)
-        new_followers = self._make_followers(part, followers)
+        new = (each.partition.topic_partition.topic for each in (*leaders, *followers) if each.state.is_new)
+        with manager.log_manager.topic_configs.reading_ahead(new):
+            self._make_leaders(part, leaders)
+            new_followers = self._make_followers(part, followers)
         resumed = self._resume_stopped(part)
         manager.log_dir_moves.go_on([*(change.partition for change in [*leaders, *followers]), *resumed])
         manager.fetchers.shutdown_idle_threads()

@@ -1,7 +1,8 @@
 """Divides much work into portions, so that a busy partition does not wait for thousands of quiet ones.
 
 The coordinators' partitions come first, and then those that were written last, as far as a `Survey` has told by then.
-Each portion costs a round of ZooKeeper's syncs, so portions grow, and the more the slower those are.
+Those that have yet to be created come last. Each portion costs a round of ZooKeeper's syncs, so portions grow, and the
+more the slower those are.
 """
 
 from __future__ import annotations
@@ -41,6 +42,7 @@ class Portions:
         self, core: ControllerCore, partitions: Iterable[TopicPartition], survey: Survey, growth: Growth
     ) -> None:
         self._waited_ns, self._survey, self._growth = core.zk.session.waited_ns, survey, growth
+        self._leadership = core.context.leadership
         self._size, self._began_ns = 0, 0
         self._read: set[int] = set()
         """The brokers whose responses are in `_ages_ms`."""
@@ -75,5 +77,6 @@ class Portions:
         self._read |= unread
         self._left.sort(key=self._rank)
 
-    def _rank(self, partition: TopicPartition) -> tuple[bool, float, TopicPartition]:
-        return partition.topic not in INTERNAL_TOPICS, self._ages_ms.get(partition, inf), partition
+    def _rank(self, partition: TopicPartition) -> tuple[bool, float, bool, TopicPartition]:
+        is_new = partition not in self._leadership
+        return partition.topic not in INTERNAL_TOPICS, self._ages_ms.get(partition, inf), is_new, partition

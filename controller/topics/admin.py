@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from copy import copy
+from typing import NamedTuple, Self
 
 from odradek.controller.topic_names import can_collide, check_collision, check_topic_name
 from odradek.controller.topics.placement import add_absent, assign_replicas, avoid_full_brokers
@@ -20,6 +22,15 @@ from odradek.network.protocol.uuids import new_uuid
 from odradek.platform.chance import Chance
 
 Assignment = Mapping[int, Sequence[int]]
+
+
+class NewTopic(NamedTuple):
+    """A topic that has been checked, and is ready to be written."""
+
+    name: str
+    znode: TopicZnode
+    overrides: Mapping[str, str]
+    may_widen: bool
 
 
 def _accept(_config: Mapping[str, str]) -> None:
@@ -47,6 +58,16 @@ class AdminZkClient:
         self._may_share_machines = may_share_machines
         self._use_topic_ids = use_topic_ids
         self._validate_topic_config = validate_topic_config
+
+    def reading_ahead(self, znodes: Iterable[str]) -> Self:
+        """An admin for one portion of work, which reads these znodes together and nothing twice."""
+        admin = copy(self)
+        admin._client = self._client.reading_ahead(znodes)  # noqa: SLF001
+        return admin
+
+    def for_names(self, topics: Iterable[str]) -> Self:
+        """`reading_ahead` for what tells whether these topics exist. Markers come first, as in `is_deleted`."""
+        return self.reading_ahead(path_of(each) for each in topics for path_of in (paths.delete_topic, paths.topic))
 
     # -- topics ------------------------------------------------------------------------------------------------------
 
@@ -124,26 +145,38 @@ class AdminZkClient:
         The topic and its configs are written in one transaction, so a refused request leaves nothing. With
         `may_widen`, the controller adds replicas if further machines start soon.
         """
-        overrides = dict(config or {})
-        self.validate_new_topic(topic, assignment, overrides)
+        self.validate_new_topic(topic, assignment, config or {})
+        new = self.new_topic(topic, assignment, config or {}, may_widen=may_widen)
+        for error in self.create_topics([new]).values():
+            raise error
+        return new.znode.topic_id
+
+    def new_topic(self, topic: str, assignment: Assignment, config: Mapping[str, str], *, may_widen: bool) -> NewTopic:
+        """Give an id to a topic that has passed `validate_new_topic`."""
         topic_id = new_uuid(self._chance) if self._use_topic_ids else None
         znode = TopicZnode(topic_id, {number: ReplicaAssignment(tuple(ids)) for number, ids in assignment.items()})
-        data = encode_topic(znode)
-        notes = [Create(f"{YOUNG}/{topic_id.hex()}")] if may_widen and topic_id is not None else []
-        try:
-            self._client.create_with_config(
-                [Create(paths.topic(topic), data), *notes], f"{paths.TOPIC_CONFIG}/{topic}", overrides
-            )
-        except RequestTooLargeError as error:
-            if len(encode_config(overrides)) > len(data):
-                raise
-            raise _too_many_partitions(len(assignment), error) from error
-        except ZkError as error:
-            if error.code is not Code.NODE_EXISTS:
-                raise
-            if not self._is_stored(topic, znode, overrides):
-                raise ApiError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{topic}' already exists.") from error
-        return topic_id
+        return NewTopic(topic, znode, dict(config), may_widen)
+
+    def create_topics(self, topics: Sequence[NewTopic]) -> dict[str, Exception]:
+        """Write topics whose names do not collide with each other. Returns the errors of those that failed."""
+        failures = self._client.create_with_configs({each.name: (_znodes(each), each.overrides) for each in topics})
+        errors: dict[str, Exception] = {}
+        for topic in (each for each in topics if each.name in failures):
+            try:
+                self._explain(topic, failures[topic.name])
+            except Exception as error:
+                errors[topic.name] = error
+        return errors
+
+    def _explain(self, topic: NewTopic, error: Exception) -> None:
+        """Raise what a failed write means to the client, unless only its answer was lost."""
+        name, znode, overrides, _ = topic
+        if isinstance(error, RequestTooLargeError) and len(encode_config(overrides)) <= len(encode_topic(znode)):
+            raise _too_many_partitions(len(znode.assignment), error) from error
+        if not isinstance(error, ZkError) or error.code is not Code.NODE_EXISTS:
+            raise error
+        if not self._is_stored(name, znode, overrides):
+            raise ApiError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.") from error
 
     def _is_stored(self, topic: str, znode: TopicZnode, overrides: Mapping[str, str]) -> bool:
         """Whether the existing topic is this one, whose answer was lost. Without an id, its content tells."""
@@ -227,9 +260,21 @@ class AdminZkClient:
 
     def delete_topic(self, topic: str) -> None:
         """Ask the controller to delete a topic; asking again is no error."""
-        if not self._client.topic_exists(topic):
-            raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"Topic '{topic}' to delete does not exist.")
-        self._client.create_delete_topic(topic)
+        for error in self.delete_topics([topic]).values():
+            raise error
+
+    def delete_topics(self, topics: Sequence[str]) -> dict[str, Exception]:
+        """`delete_topic` for one portion of topics. Returns the errors."""
+        try:
+            errors = self._client.create_delete_topics(topics)
+        except Exception as error:
+            return dict.fromkeys(topics, error)
+        return {
+            topic: ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"Topic '{topic}' to delete does not exist.")
+            if error.code is Code.NO_NODE
+            else error
+            for topic, error in errors.items()
+        }
 
     # -- configs -----------------------------------------------------------------------------------------------------
 
@@ -251,9 +296,25 @@ class AdminZkClient:
                 raise _unknown(name) from error
             raise
 
+    def change_topic_configs(self, changes: Mapping[str, tuple[Mapping[str, str], int]]) -> dict[str, Exception]:
+        """Write the overrides of many topics, which the caller has validated, each with its `version`.
+
+        Returns the errors that `change_configs` would raise.
+        """
+        return {
+            topic: _unknown(topic) if isinstance(error, ZkError) and error.code is Code.NO_NODE else error
+            for topic, error in self._client.change_topic_configs(changes).items()
+        }
+
     def edit_configs(self) -> ConfigEdit:
         """Begin a change of configs that depends on the stored overrides."""
         return ConfigEdit(self._client, self.change_configs)
+
+
+def _znodes(topic: NewTopic) -> list[Create]:
+    topic_id = topic.znode.topic_id
+    notes = [Create(f"{YOUNG}/{topic_id.hex()}")] if topic.may_widen and topic_id is not None else []
+    return [Create(paths.topic(topic.name), encode_topic(topic.znode)), *notes]
 
 
 def _unknown(topic: str) -> ApiError:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -11,6 +11,7 @@ from odradek.controller.events.core import ControllerCore
 from odradek.controller.events.manager import ControllerState
 from odradek.controller.events.term import ChangeWatches
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
+from odradek.controller.topics.backlog import Backlog, Portioning
 from odradek.controller.topics.deletion import TopicDeletion
 from odradek.controller.topics.untold import note_absences
 from odradek.controller.topics.young import claim_young
@@ -26,8 +27,11 @@ logger = logging.getLogger("controller.topics.changes")
 class TopicChanges:
     """Handles the events that concern topics. It runs on the event thread; its watch handlers only enqueue."""
 
-    def __init__(self, core: ControllerCore) -> None:
+    def __init__(self, core: ControllerCore, on_topics: Callable[[], None], on_deletions: Callable[[], None]) -> None:
+        """The callbacks enqueue the events that call `topics_changed` and `deletion_requested`."""
         self._core = core
+        self._creations, self._deletions = Backlog(on_topics), Backlog(on_deletions)
+        self._portioning = Portioning(core, [self._creations, self._deletions])
         self._watches = ChangeWatches(core, ControllerState.TOPIC_CHANGE)
 
     # -- watches of the topics' znodes ---------------------------------------------------------------------------------
@@ -43,6 +47,7 @@ class TopicChanges:
 
     def stop_watching(self) -> None:
         self._watches.clear()
+        self._portioning.reset()
 
     # -- at failover ---------------------------------------------------------------------------------------------------
 
@@ -65,18 +70,21 @@ class TopicChanges:
         """Create the partitions of new topics below `/brokers/topics`, and forget the topics that are gone."""
         context = self._core.context
         current = self._core.zk.topic_names()
-        new = sorted(current - context.topics)
-        gone = context.topics - current
+        if gone := sorted(context.topics - current):
+            logger.info("Deleted topics: %s", gone)
         for topic in gone:
             self.unwatch(topic)
             context.remove_topic(topic)
-        context.topics |= current
-        self.watch(new)
-        added = self._take_in(self._core.zk.topics(new))
-        claim_young(self._core, new)
-        if new or gone:
-            logger.info("New topics: %s, deleted topics: %s", new, sorted(gone))
-        self._create_partitions(added)
+        with self._portioning.portion(self._creations, current - context.topics, self._core.zk.partition_counts) as new:
+            self._add(new)
+
+    def catch_up(self, topics: Collection[str] | None = None) -> None:
+        """Create these topics, or all, if they are held back. A request in another znode may concern them."""
+        waiting = self._creations.waiting
+        wanted = sorted(waiting if topics is None else waiting.keys() & topics)
+        for topic in wanted:
+            del waiting[topic]
+        self._add(wanted)
 
     def partitions_changed(self, topic: str) -> None:
         """The znode of a topic changed: partitions that are not known yet are new, other differences are ignored."""
@@ -106,24 +114,40 @@ class TopicChanges:
         """Start deleting the topics in `/admin/delete_topics`, and remove the requests that cannot be met."""
         core, context = self._core, self._core.context
         asked = core.zk.topics_to_delete()
+        self.catch_up(asked)
         unknown = sorted(asked - context.topics)
         if unknown:
             logger.warning("Ignoring the request to delete topics that do not exist: %s", unknown)
             core.zk.delete_topic_markers(unknown, core.fence)
-        known = sorted(asked & context.topics)
-        if not known:
+        known = asked & context.topics
+        if known and not deletion.enabled:
+            logger.info("Removing the deletion requests of %s: delete.topic.enable is false", sorted(known))
+            core.zk.delete_topic_markers(sorted(known), core.fence)
             return
-        if not deletion.enabled:
-            logger.info("Removing the deletion requests of %s: delete.topic.enable is false", known)
-            core.zk.delete_topic_markers(known, core.fence)
-            return
-        logger.info("Starting topic deletion for topics %s", known)
-        context.queue_for_deletion(known)
-        moving = {partition.topic for partition in context.reassigning}
-        deletion.mark_ineligible([topic for topic in known if topic in moving], "topic reassignment in progress")
-        deletion.enqueue(known)
+        queued = known & context.topics_to_delete
+        with self._portioning.portion(self._deletions, known - queued, self._sizes) as new:
+            if new:
+                logger.info("Starting topic deletion for topics %s", new)
+            if begun := queued.union(new):
+                context.queue_for_deletion(new)
+                moving = {partition.topic for partition in context.reassigning}
+                deletion.mark_ineligible(begun & moving, "topic reassignment in progress")
+                deletion.enqueue(new)
 
     # -- helpers -------------------------------------------------------------------------------------------------------
+
+    def _sizes(self, topics: Iterable[str]) -> dict[str, int]:
+        return {topic: len(self._core.context.assignments.get(topic, ())) for topic in topics}
+
+    def _add(self, topics: Sequence[str]) -> None:
+        if not topics:
+            return
+        self._core.context.topics.update(topics)
+        self.watch(topics)
+        added = self._take_in(self._core.zk.topics(topics))
+        claim_young(self._core, topics)
+        logger.info("New topics: %s", topics)
+        self._create_partitions(added)
 
     def _take_in(self, topics: Mapping[str, TopicZnode]) -> list[TopicPartition]:
         """Put topics into the context, giving ids to those that have none; returns their partitions."""

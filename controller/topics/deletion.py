@@ -8,13 +8,15 @@ never had a log is not waited for.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
+from functools import partial
 
 from odradek.controller.events.core import ControllerCore
 from odradek.controller.feature_levels import TIERED_STORAGE
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.topics.untold import untold_among
 from odradek.controller.topics.young import end_youth
+from odradek.controller.zk.ops import Create, Multi
 from odradek.controller.zk.znodes.paths import DELETED_TOPIC_IDS
 
 logger = logging.getLogger("controller.topics.deletion")
@@ -48,10 +50,11 @@ class TopicDeletion:
         context = self._core.context
         retry: set[str] = set()
         start: set[str] = set()
+        done: list[str] = []
         for topic in sorted(context.topics_to_delete):
             states = {context.replica_state(item) for item in context.replicas_of_topic(topic)}
             if states <= {ReplicaStatus.DELETION_SUCCESSFUL}:
-                self._complete(topic)
+                done.append(topic)
                 continue
             if ReplicaStatus.DELETION_STARTED in states:
                 continue
@@ -59,6 +62,8 @@ class TopicDeletion:
                 retry.add(topic)
             if topic not in context.topics_ineligible:
                 start.add(topic)
+        if done:
+            self._complete(done)
         for topic in sorted(retry):
             failed = context.replicas_in_state(topic, ReplicaStatus.DELETION_INELIGIBLE)
             self._core.replicas.change(failed, ReplicaStatus.OFFLINE)
@@ -142,23 +147,33 @@ class TopicDeletion:
         )
         machine.change(replicas, ReplicaStatus.DELETION_INELIGIBLE)
 
-    def _complete(self, topic: str) -> None:
-        """All replicas are gone: remove the topic from ZooKeeper, the request for it last.
+    def _complete(self, topics: Sequence[str]) -> None:
+        """All replicas are gone: remove the topics from ZooKeeper, the requests for them last.
 
-        Wherever this stops, the next controller ends it, for it finds the topic and the request as long as anything is
+        Wherever this stops, the next controller ends it, for it finds a topic and its request as long as anything is
         there. Kafka deletes the configuration after the topic, and it stays for good if it stops in between.
         """
         core, context = self._core, self._core.context
-        self._stop_watching_topic(topic)
-        end_youth(core, [topic])
-        core.replicas.change(
-            context.replicas_in_state(topic, ReplicaStatus.DELETION_SUCCESSFUL), ReplicaStatus.NON_EXISTENT
-        )
-        if TIERED_STORAGE in context.finalized_features and topic in context.topic_ids:
-            # Only this record lets a broker remove the topic's objects from the remote store.
-            core.zk.create_recursive(f"{DELETED_TOPIC_IDS}/{context.topic_ids[topic].hex()}", fail_if_exists=False)
-        core.zk.delete_topic_config(topic, core.fence)
-        core.zk.delete_topic_tree(topic, core.fence)
-        core.zk.delete_topic_markers([topic], core.fence)
-        context.remove_topic(topic)
-        logger.info("Deletion of topic %s successfully completed", topic)
+        for topic in topics:
+            self._stop_watching_topic(topic)
+        end_youth(core, topics)
+        deleted = [each for it in topics for each in context.replicas_in_state(it, ReplicaStatus.DELETION_SUCCESSFUL)]
+        core.replicas.change(deleted, ReplicaStatus.NON_EXISTENT)
+        if TIERED_STORAGE in context.finalized_features:
+            self._record_ids([context.topic_ids[topic] for topic in topics if topic in context.topic_ids])
+        core.zk.delete_topic_configs(topics, core.fence)
+        errors = core.zk.delete_topic_trees(topics, core.fence)
+        for topic, error in errors.items():
+            logger.error("Could not remove topic %s from ZooKeeper: %s", topic, error)
+        gone = [topic for topic in topics if topic not in errors]
+        core.zk.delete_topic_markers(gone, core.fence)
+        for topic in gone:
+            context.remove_topic(topic)
+            logger.info("Deletion of topic %s successfully completed", topic)
+
+    def _record_ids(self, topic_ids: Iterable[bytes]) -> None:
+        """Record that these topics are deleted. Only that lets a broker remove their objects from the remote store."""
+        zk, records = self._core.zk, [f"{DELETED_TOPIC_IDS}/{each.hex()}" for each in topic_ids]
+        writes = {path: Multi((Create(path),)) for path in records}
+        for error in zk.write_together(writes, partial(zk.create_recursive, fail_if_exists=False)).values():
+            raise error

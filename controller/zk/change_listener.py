@@ -8,10 +8,11 @@ for longer is given the chance to (`reload`).
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from odradek.controller.zk.ops import Delete
+from odradek.controller.zk.read_ahead import in_portions
 from odradek.controller.zk.reruns import Reruns
 from odradek.controller.zk.session import ChildHandler, SessionExpiredError, SessionHandler
 from odradek.controller.zk.znodes.access import ZnodeAccess
@@ -32,6 +33,8 @@ class ChangeListener:
 
     A run is enqueued by the watch and by a new session, and only if none is waiting already. `step()` is one turn of
     the thread, for those who drive it themselves. `reload` is called once in each new session, before what is new.
+
+    `process_all` takes several notifications at once. If it fails, each of them is given to `process`.
     """
 
     def __init__(
@@ -43,11 +46,13 @@ class ChangeListener:
         clock: Clock,
         workers: Workers | None = None,
         reload: Callable[[], None] | None = None,
+        process_all: Callable[[Sequence[bytes]], None] | None = None,
     ) -> None:
         self._client = client
         self._path = path
         self._prefix = prefix
         self._process = process
+        self._process_all = process_all
         self._clock = clock
         self._last_applied = -1
         self._reload = reload
@@ -103,7 +108,8 @@ class ChangeListener:
                 raise
         numbered = [(sequence_of(name, self._prefix), name) for name in self._client.children(self._path)]
         names = sorted((number, name) for number, name in numbered if number is not None)
-        self._apply_new([(number, name) for number, name in names if number not in self._made_ms])
+        for portion in in_portions([(number, name) for number, name in names if number not in self._made_ms]):
+            self._apply_new(portion)
         self._last_run_applied = self._runs_begun
         self._on_applied()
         self._made_ms = {number: self._made_ms[number] for number, _ in names if number in self._made_ms}
@@ -112,8 +118,10 @@ class ChangeListener:
         if outdated:
             self._client.session.submit(outdated)
 
-    def _apply_new(self, names: list[tuple[int, str]]) -> None:
+    def _apply_new(self, names: Sequence[tuple[int, str]]) -> None:
         found = self._client.read_all([f"{self._path}/{name}" for _, name in names])
+        new = {number: it[0] for (number, _), it in zip(names, found, strict=True) if it and it[0] is not None}
+        self._apply_together({number: data for number, data in new.items() if number > self._last_applied})
         for (number, name), item in zip(names, found, strict=True):
             if item is None or item[0] is None:
                 self._made_ms[number] = _NEVER_OLD  # removed by somebody else, or never a notification
@@ -123,6 +131,18 @@ class ChangeListener:
                 self._apply(name, data or b"")
                 self._last_applied = number
             self._made_ms[number] = stat.ctime
+
+    def _apply_together(self, notifications: dict[int, bytes]) -> None:
+        if self._process_all is None or len(notifications) < 2:
+            return
+        try:
+            self._process_all(list(notifications.values()))
+        except SessionExpiredError:
+            raise
+        except Exception:
+            logger.debug("Processing the change notifications under %s one by one", self._path, exc_info=True)
+        else:
+            self._last_applied = max(notifications)
 
     def _apply(self, name: str, data: bytes) -> None:
         try:

@@ -564,6 +564,10 @@ class LogManager:
         """The configs that are set for a topic with a log here."""
         return self._configs.overrides(topic)
 
+    @property
+    def topic_configs(self) -> TopicConfigs:
+        return self._configs
+
     def update_topic_config(self, topic: str, overrides: Mapping[str, str]) -> None:
         """Use new overrides for all logs of `topic`."""
         # Under the lock, so that no log is added with the overrides from before.

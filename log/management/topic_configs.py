@@ -6,8 +6,9 @@ a topic that is deleted and made again sends no notification, so they are read a
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from threading import Lock
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from threading import Lock, get_ident
 
 from odradek.log.config import LogConfig
 
@@ -18,19 +19,42 @@ class TopicConfigs:
     def __init__(self, read: Callable[[str], Mapping[str, str]], defaults: LogConfig) -> None:
         self.defaults = defaults
         self._read = read
+        self.read_together: Callable[[Sequence[str]], Mapping[str, Mapping[str, str]]] = lambda topics: {}
+        """Returns the overrides of many topics. Those that it leaves out are read one by one."""
         self._lock = Lock()
         self._overrides: dict[str, Mapping[str, str]] = {}
         self._latest: dict[str, Mapping[str, str]] = {}  # as `_overrides`, but kept until the topic's last log is gone
         self._configs: dict[str, LogConfig] = {}  # one for all logs of a topic
+        self._ahead: dict[int, dict[str, Mapping[str, str]]] = {}  # by thread: what it has read, or has changed since
+
+    @contextmanager
+    def reading_ahead(self, topics: Iterable[str]) -> Iterator[None]:
+        """Read these topics together, for this thread's calls of `get` in the block."""
+        unknown = sorted({each for each in topics if each not in self._overrides})
+        if len(unknown) < 2:
+            yield
+            return
+        with self._lock:
+            ahead = self._ahead[get_ident()] = {}
+        try:
+            found = self.read_together(unknown)
+            with self._lock:
+                ahead.update({**found, **ahead})
+            yield
+        finally:
+            with self._lock:
+                self._ahead.pop(get_ident(), None)
 
     def get(self, topic: str) -> LogConfig:
         """The config of the logs of `topic`."""
         config = self._configs.get(topic)
         if config is not None:
             return config
-        overrides = self._overrides.get(topic)
-        if overrides is None:
-            overrides = self._read(topic)
+        with self._lock:
+            overrides = self._overrides.get(topic, self._ahead.get(get_ident(), {}).get(topic))
+            if overrides is not None:
+                return self._keep(topic, overrides)
+        overrides = self._read(topic)
         with self._lock:
             return self._keep(topic, self._overrides.get(topic, overrides))
 
@@ -42,6 +66,8 @@ class TopicConfigs:
     def update(self, topic: str, overrides: Mapping[str, str]) -> LogConfig:
         """Take new overrides; they are kept only for a topic that was asked for."""
         with self._lock:
+            for ahead in self._ahead.values():
+                ahead[topic] = overrides
             if topic in self._overrides:
                 return self._keep(topic, overrides)
             if topic in self._latest:
@@ -59,6 +85,8 @@ class TopicConfigs:
         with self._lock:
             self._overrides.pop(topic, None)
             self._configs.pop(topic, None)
+            for ahead in self._ahead.values():
+                ahead.pop(topic, None)
             if is_last:
                 self._latest.pop(topic, None)
 

@@ -54,7 +54,7 @@ class ConfigListener:
         self._on_topics = on_topics
         self._handlers = handlers
         self._listener = ChangeListener(
-            zk, changes, paths.CONFIG_CHANGE_PREFIX, self._on_change, clock, workers, self._reload
+            zk, changes, paths.CONFIG_CHANGE_PREFIX, self._on_change, clock, workers, self._reload, self._on_changes
         )
         self.catch_up = self._listener.catch_up
         self._applying = TracedLock()
@@ -115,22 +115,26 @@ class ConfigListener:
         self._listener.close()
 
     def _on_change(self, data: bytes) -> None:
-        entity_path = decode_config_change(data)
-        if entity_path is not None:
-            self._apply(entity_path)
+        self._on_changes([data])
 
-    def _apply(self, entity_path: str) -> None:
-        entity_type, _, name = entity_path.partition("/")
-        handler = self._handlers.get(entity_type)
-        if handler is None:
-            return
+    def _on_changes(self, notifications: Sequence[bytes]) -> None:
+        self._apply(*(each for each in map(decode_config_change, notifications) if each is not None))
+
+    def _apply(self, *entity_paths: str) -> None:
+        handled = [each for each in entity_paths if each.partition("/")[0] in self._handlers]
+        topics = []
         with self._applying:  # else what was read first could be applied last
-            overrides = self._zk.config(entity_path)
-            handler(name, overrides)
-            if entity_type == paths.TOPIC_CONFIG:
-                self._on_topics([name])
-            else:
-                (self._set.add if overrides else self._set.discard)(entity_path)
+            zk = self._zk.reading_ahead(map(paths.config_entity, handled))
+            for entity_path in handled:
+                entity_type, _, name = entity_path.partition("/")
+                overrides = zk.config(entity_path)
+                self._handlers[entity_type](name, overrides)
+                if entity_type == paths.TOPIC_CONFIG:
+                    topics.append(name)
+                else:
+                    (self._set.add if overrides else self._set.discard)(entity_path)
+            if topics:
+                self._on_topics(topics)
 
 
 class DynamicBrokerConfig:

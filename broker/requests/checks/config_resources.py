@@ -14,6 +14,7 @@ from odradek.broker.admin.configs import (
     LOGGER_RESOURCE,
     NO_GROUP_CONFIGS,
     TOPIC_RESOURCE,
+    ConfigAdmin,
 )
 from odradek.broker.cluster.zookeeper_errors import client_error_of
 from odradek.broker.config.group_config import ALL_GROUP_KEYS
@@ -25,6 +26,8 @@ from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.kafka4 import refuse_disabled
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.controller.zk.read_ahead import in_portions
+from odradek.controller.zk.znodes.configs import ConfigConflictError
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.reporting.audit import Change
 
@@ -54,19 +57,35 @@ R = TypeVar("R", bound=_Resource)
 A = TypeVar("A")
 
 
-def alter_each(resources: Sequence[R], alter: Callable[[R], None], make: Callable[..., A]) -> list[A]:
-    """Alter every resource and tell what became of it; `make` is the response's struct for one resource."""
+def alter_each(
+    admin: ConfigAdmin, resources: Sequence[R], alter: Callable[[ConfigAdmin, R], None], make: Callable[..., A]
+) -> list[A]:
+    """Alter every resource and tell what became of it; `make` is the response's struct for one resource.
+
+    Topics are read and written together. One that another writer has changed in between is altered again on its own.
+    """
     counts = Counter((resource.resource_type, resource.resource_name) for resource in resources)
-    answers = []
-    for resource in resources:
-        code, message = ErrorCode.NONE, None
+
+    def attempt(through: ConfigAdmin, resource: R) -> Exception | None:
+        if counts[resource.resource_type, resource.resource_name] > 1:
+            return ApiError(ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")
         try:
-            if counts[resource.resource_type, resource.resource_name] > 1:
-                raise ApiError(ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")
-            alter(resource)
+            alter(through, resource)
         except Exception as error:
-            code, message = failure_of(error, resource)
-        answers.append(altered(resource, make, code, message))
+            return error
+        return None
+
+    answers = []
+    for portion in in_portions(resources):
+        topics = {each.resource_name: at for at, each in enumerate(portion) if each.resource_type == TOPIC_RESOURCE}
+        together = admin.for_topics(topics, will_write=True)
+        errors = [attempt(together if each.resource_type == TOPIC_RESOURCE else admin, each) for each in portion]
+        for topic, failure in together.flush().items():
+            at = topics[topic]
+            errors[at] = attempt(admin, portion[at]) if isinstance(failure, ConfigConflictError) else failure
+        for resource, error in zip(portion, errors, strict=True):
+            code, message = (ErrorCode.NONE, None) if error is None else failure_of(error, resource)
+            answers.append(altered(resource, make, code, message))
     return answers
 
 

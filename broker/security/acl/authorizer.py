@@ -8,7 +8,7 @@ DEBUG.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from odradek.broker.cluster.zookeeper_errors import client_error_of
@@ -25,9 +25,8 @@ from odradek.broker.security.acl.bindings import (
     check_principal,
 )
 from odradek.broker.security.acl.index import AclIndex
-from odradek.broker.security.acl.store import AclConflictError, AclStore, Change
+from odradek.broker.security.acl.store import AclStore, Change
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.controller.zk.session import ZkError
 from odradek.network.protocol.api import API
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
@@ -56,12 +55,29 @@ class _Addition:
     """Adds entries. `lacking` has those that any attempt found missing, since a failed write may have lasted."""
 
     def __init__(self, added: frozenset[Entry]) -> None:
-        self._added = added
+        self.added = added
         self.lacking: frozenset[Entry] = frozenset()
 
     def __call__(self, entries: frozenset[Entry]) -> frozenset[Entry]:
-        self.lacking |= self._added - entries
-        return entries | self._added
+        self.lacking |= self.added - entries
+        return entries | self.added
+
+
+class _Removal:
+    """Removes the entries that any of the numbered filters admits. `removed` has the first such filter of each."""
+
+    def __init__(self, filters: Mapping[int, BindingFilter]) -> None:
+        self._filters = filters
+        self.removed: dict[Entry, int] = {}
+
+    def __call__(self, entries: frozenset[Entry]) -> frozenset[Entry]:
+        self.removed.clear()
+        for entry in sorted(entries):
+            for number, wanted in self._filters.items():
+                if wanted.entry.admits(entry):
+                    self.removed[entry] = number
+                    break
+        return entries - self.removed.keys()
 
 
 class AclAuthorizer:
@@ -177,12 +193,14 @@ class AclAuthorizer:
         for number, binding in enumerate(bindings):
             if errors[number] is None:
                 by_pattern.setdefault(binding.pattern, []).append(number)
-        for pattern, numbers in by_pattern.items():
-            added = frozenset(bindings[number].entry for number in numbers)
-            error = self._change(pattern, addition := _Addition(added))
-            on_existing(Binding(pattern, entry) for entry in added - addition.lacking)
-            for number in numbers:
-                errors[number] = error
+        additions = {
+            it: _Addition(frozenset(bindings[at].entry for at in numbers)) for it, numbers in by_pattern.items()
+        }
+        failures = self._change(additions)
+        for pattern, addition in additions.items():
+            on_existing(Binding(pattern, entry) for entry in addition.added - addition.lacking)
+            for number in by_pattern[pattern]:
+                errors[number] = failures.get(pattern)
         return errors
 
     def _fault(self, binding: Binding) -> ApiError | None:
@@ -207,39 +225,20 @@ class AclAuthorizer:
         patterns = dict.fromkeys(self._store.patterns())
         for wanted in filters:
             patterns.update(dict.fromkeys(wanted.pattern.exact()))
-        results: list[list[tuple[Binding, ApiError | None]]] = [[] for _ in filters]
+        removals: dict[Pattern, _Removal] = {}
         for pattern in patterns:
-            concerned = [number for number, wanted in enumerate(filters) if wanted.pattern.admits(pattern)]
+            concerned = {number: wanted for number, wanted in enumerate(filters) if wanted.pattern.admits(pattern)}
             if concerned and "/" not in pattern.name and pattern.name:
-                self._delete(pattern, filters, concerned, results)
+                removals[pattern] = _Removal(concerned)
+        failures = self._change(removals)
+        results: list[list[tuple[Binding, ApiError | None]]] = [[] for _ in filters]
+        for pattern, removal in removals.items():
+            for entry, number in removal.removed.items():
+                results[number].append((Binding(pattern, entry), failures.get(pattern)))
         return results
 
-    def _delete(
-        self,
-        pattern: Pattern,
-        filters: Sequence[BindingFilter],
-        concerned: Iterable[int],
-        results: list[list[tuple[Binding, ApiError | None]]],
-    ) -> None:
-        removed: dict[Entry, int] = {}
-
-        def without(entries: frozenset[Entry]) -> frozenset[Entry]:
-            removed.clear()
-            for entry in sorted(entries):
-                for number in concerned:
-                    if filters[number].entry.admits(entry):
-                        removed[entry] = number
-                        break
-            return entries - removed.keys()
-
-        error = self._change(pattern, without)
-        for entry, number in removed.items():
-            results[number].append((Binding(pattern, entry), error))
-
-    def _change(self, pattern: Pattern, change: Change) -> ApiError | None:
-        try:
-            self._store.change(pattern, change)
-        except (ZkError, AclConflictError, ValueError) as error:
+    def _change(self, changes: Mapping[Pattern, Change]) -> dict[Pattern, ApiError]:
+        errors = self._store.change_all(changes)
+        for error in errors.values():
             logger.error("an ACL could not be changed: %s", error)
-            return ApiError(*client_error_of(error))
-        return None
+        return {pattern: ApiError(*client_error_of(error)) for pattern, error in errors.items()}

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import logging
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -25,7 +25,8 @@ from odradek.broker.security.acl.bindings import (
 )
 from odradek.broker.security.authorization import ResourceType
 from odradek.controller.zk.change_listener import ChangeListener
-from odradek.controller.zk.ops import Code, Create, Delete, Response, SetData
+from odradek.controller.zk.ops import Code, Create, Delete, Multi, SetData
+from odradek.controller.zk.read_ahead import in_portions
 from odradek.controller.zk.reruns import Reruns
 from odradek.controller.zk.session import SessionExpiredError, SessionHandler, ZkError
 from odradek.controller.zk.znodes import paths
@@ -117,7 +118,15 @@ class AclStore:
         self._untold: set[Pattern] = set()
         """What this broker has written, or may have, without a notification of it."""
         self._listeners = [
-            ChangeListener(zk, path, paths.ACL_CHANGE_PREFIX, partial(self._on_notification, read), clock, workers)
+            ChangeListener(
+                zk,
+                path,
+                paths.ACL_CHANGE_PREFIX,
+                partial(self._on_notification, read),
+                clock,
+                workers,
+                process_all=partial(self._on_notifications, read),
+            )
             for path, read in (
                 (paths.ACL_CHANGES, read_literal_notification),
                 (paths.EXTENDED_ACL_CHANGES, read_extended_notification),
@@ -161,54 +170,92 @@ class AclStore:
             for _ in range(MAX_RETRIES + 1):
                 if known is None:
                     self._zk.sync()
-                entries, version = self._read(pattern) if known is None else known
+                entries, version = _read(self._zk, pattern) if known is None else known
                 wanted = change(entries)
                 if wanted == entries and known is not None:
                     known = None  # what is known may be old: that nothing is to be done is for ZooKeeper to say
                     continue
                 if wanted == entries:
-                    self._use(pattern, entries, version)
-                    if pattern in self._untold:
-                        self._tell_others(pattern)
+                    self._confirm(pattern, entries, version)
                     return
-                self._untold.add(pattern)  # a write that fails may have been made all the same
-                written = self._write(pattern, wanted, version)
-                if written is not None:
-                    self._use(pattern, wanted, written)
-                    self._tell_others(pattern)
+                if self._store(pattern, wanted, version):
                     return
                 known = None
                 self._clock.wait(self._lock, RETRY_MS)
         raise AclConflictError(f"Failed to update ACLs for {path_of(pattern)} after trying {MAX_RETRIES} times")
 
-    def _tell_others(self, pattern: Pattern) -> None:
-        path, data = notification_of(pattern)
-        self._zk.create_sequential(f"{path}/{paths.ACL_CHANGE_PREFIX}", data)
-        self._untold.discard(pattern)
+    def change_all(self, changes: Mapping[Pattern, Change]) -> dict[Pattern, Exception]:
+        """`change` for many patterns, which share their round trips. Returns the errors."""
+        errors: dict[Pattern, Exception] = {}
+        for portion in in_portions(list(changes)):
+            left = portion if len(portion) == 1 else self._change_together({it: changes[it] for it in portion}, errors)
+            for pattern in left:
+                try:
+                    self.change(pattern, changes[pattern])
+                except (ZkError, AclConflictError, ValueError) as error:
+                    errors[pattern] = error
+        return errors
+
+    def _change_together(self, changes: Mapping[Pattern, Change], errors: dict[Pattern, Exception]) -> list[Pattern]:
+        """Try each change once, and add to the `errors`. Returns the patterns that another writer has changed."""
+        reader = self._zk.reading_ahead(map(path_of, changes))
+        wanted: dict[Pattern, tuple[Entries, int]] = {}
+        conflicts: list[Pattern] = []
+        with self._lock:
+            for pattern, change in changes.items():
+                try:
+                    reader.sync()
+                    entries, version = _read(reader, pattern)
+                    if (changed := change(entries)) == entries:
+                        self._confirm(pattern, entries, version)
+                    else:
+                        wanted[pattern] = changed, version
+                except (ZkError, ValueError) as error:
+                    errors[pattern] = error
+
+            def alone(pattern: Pattern) -> None:
+                if not self._store(pattern, *wanted.pop(pattern)):
+                    conflicts.append(pattern)
+
+            self._untold.update(wanted)
+            writes = {it: Multi((_write_of(it, *wanted[it]), _notification(it))) for it in wanted}
+            errors.update(self._zk.write_together(writes, alone))
+            for pattern, (entries, version) in wanted.items():
+                if pattern not in errors:
+                    self._use(pattern, entries, version + 1 if entries else -1)
+                    self._untold.discard(pattern)
+        return conflicts
+
+    def _store(self, pattern: Pattern, entries: Entries, version: int) -> bool:
+        """Write, use and announce a pattern's entries. Returns False if another write came first."""
+        self._untold.add(pattern)  # a write that fails may have been made all the same
+        written = self._write(pattern, entries, version)
+        if written is not None:
+            self._confirm(pattern, entries, written)
+        return written is not None
+
+    def _confirm(self, pattern: Pattern, entries: Entries, version: int) -> None:
+        """Use the entries that ZooKeeper has, and announce them if that has yet to be done."""
+        self._use(pattern, entries, version)
+        if pattern in self._untold:
+            notification = _notification(pattern)
+            self._zk.create_sequential(notification.path, notification.data or b"")
+            self._untold.discard(pattern)
 
     # ------------------------------------------------------------------ ZooKeeper
-
-    def _read(self, pattern: Pattern) -> tuple[Entries, int]:
-        """The entries and the znode's version, -1 without one."""
-        found = self._zk.read(path_of(pattern))
-        return (frozenset(), -1) if found is None else (decode_entries(found[0]), found[1].version)
 
     def _write(self, pattern: Pattern, entries: Entries, version: int) -> int | None:
         """Write a pattern's znode if it still has `version`, or delete it if there are no entries.
 
         Returns the new version, -1 after a deletion, and None if another write came first.
         """
-        path = path_of(pattern)
+        path, response = path_of(pattern), self._zk.session.submit([_write_of(pattern, entries, version)])[0]
         if entries:
-            data = encode_entries(entries)
-            request = Create(path, data) if version < 0 else SetData(path, data, version)
-            response = self._zk.session.submit([request])[0]
             if response.code in _CONFLICTS:
-                found, now = self._read(pattern)
+                found, now = _read(self._zk, pattern)
                 return now if found == entries else None  # the answer to this very write may have been lost
             expect(response, path)
-            return 0 if version < 0 else _version(response)
-        response = self._zk.session.submit([Delete(path, version)])[0]
+            return version + 1
         if response.code is Code.BAD_VERSION:
             return None
         if response.code is not Code.NO_NODE:
@@ -218,9 +265,14 @@ class AclStore:
     # ------------------------------------------------------------------ following
 
     def _on_notification(self, read: Callable[[bytes], Pattern], data: bytes) -> None:
-        pattern = read(data)
+        self._on_notifications(read, [data])
+
+    def _on_notifications(self, read: Callable[[bytes], Pattern], notifications: Sequence[bytes]) -> None:
+        patterns = list(map(read, notifications))
         with self._lock:
-            self._use(pattern, *self._read(pattern))
+            reader = self._zk.reading_ahead(map(path_of, patterns))
+            for pattern in patterns:
+                self._use(pattern, *_read(reader, pattern))
 
     def _reload(self) -> None:
         try:
@@ -260,6 +312,19 @@ class AclStore:
         self._tell(pattern, entries)
 
 
-def _version(response: Response) -> int:
-    assert response.stat is not None
-    return response.stat.version
+def _read(zk: ZkClient, pattern: Pattern) -> tuple[Entries, int]:
+    """The entries and the znode's version, -1 without one."""
+    found = zk.read(path_of(pattern))
+    return (frozenset(), -1) if found is None else (decode_entries(found[0]), found[1].version)
+
+
+def _write_of(pattern: Pattern, entries: Entries, version: int) -> Create | SetData | Delete:
+    path = path_of(pattern)
+    if not entries:
+        return Delete(path, version)
+    return Create(path, encode_entries(entries)) if version < 0 else SetData(path, encode_entries(entries), version)
+
+
+def _notification(pattern: Pattern) -> Create:
+    path, data = notification_of(pattern)
+    return Create(f"{path}/{paths.ACL_CHANGE_PREFIX}", data, sequential=True)

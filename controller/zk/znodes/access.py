@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from copy import copy
+from typing import Self, TypeVar
 
 from odradek.controller.zk.ops import (
     Check,
@@ -20,8 +22,9 @@ from odradek.controller.zk.ops import (
     Sync,
     WriteOp,
 )
-from odradek.controller.zk.session import Session, SessionHandler, ZkError
-from odradek.controller.zk.znodes.paths import CONTROLLER_EPOCH
+from odradek.controller.zk.read_ahead import ReadAhead
+from odradek.controller.zk.session import Session, SessionExpiredError, SessionHandler, ZkError
+from odradek.controller.zk.znodes.paths import CONTROLLER_EPOCH, can_hold
 
 # Expected version that turns fencing off.
 UNFENCED = -1
@@ -29,11 +32,12 @@ UNFENCED = -1
 # Of a conditional write. Each failed attempt means that another writer has succeeded.
 MAX_ATTEMPTS = 1_000
 
-# A group of fenced writes travels as one multi; both bounds keep it far below jute.maxbuffer of a default server.
+# A group of writes travels as one multi; both bounds keep it far below jute.maxbuffer of a default server.
 _MAX_GROUP_OPS = 200
 _MAX_GROUP_BYTES = 256 * 1024
 
 _Write = Create | Delete | SetData | Multi
+_Key = TypeVar("_Key")
 
 
 class ControllerMovedError(Exception):
@@ -48,6 +52,17 @@ class ZnodeAccess:
 
     def __init__(self, session: Session) -> None:
         self.session = session
+        self._ahead: ReadAhead | None = None
+
+    @property
+    def _requests(self) -> Session | ReadAhead:
+        return self._ahead or self.session
+
+    def reading_ahead(self, paths: Iterable[str]) -> Self:
+        """A client for one portion of work, which reads these znodes together and nothing twice. See `ReadAhead`."""
+        client = copy(self)
+        client._ahead = ReadAhead(self.session, (each for each in paths if can_hold(each[1:])))  # noqa: SLF001
+        return client
 
     def sync(self) -> None:
         """Wait until later reads see every write that any client had completed before this call."""
@@ -60,7 +75,7 @@ class ZnodeAccess:
     def read_all(self, paths: Sequence[str]) -> list[tuple[bytes | None, Stat] | None]:
         """`read` for many paths, pipelined."""
         found: list[tuple[bytes | None, Stat] | None] = []
-        for path, response in zip(paths, self.session.submit([GetData(path) for path in paths]), strict=True):
+        for path, response in zip(paths, self._requests.submit([GetData(path) for path in paths]), strict=True):
             if response.code is Code.NO_NODE:
                 found.append(None)
             else:
@@ -128,10 +143,53 @@ class ZnodeAccess:
         one so that each gets its own answer. A `Multi` is one write, of which only the code is returned.
         """
         if fence == UNFENCED:
-            return self.session.submit(requests)
+            return self._requests.submit(requests)
         if fence < 0:
             raise ValueError(f"invalid controller epoch znode version: {fence}")
         return self._fenced_groups(list(_grouped(requests)), fence)
+
+    def write_together(
+        self,
+        writes: Mapping[_Key, Multi],
+        alone: Callable[[_Key], object],
+        guards: Callable[[], Sequence[Check]] = tuple,
+    ) -> dict[_Key, Exception]:
+        """Make independent writes in shared transactions, and return the error of each that has failed.
+
+        A write that would be the only one, or that makes its transaction fail, is left to `alone`, and so are all
+        after a second failure. `alone` has to recognize a write that was made although its answer was lost. Each
+        transaction begins with the `guards`.
+        """
+        errors: dict[_Key, Exception] = {}
+        keys = iter(writes)
+        for group in _grouped(list(writes.values())):
+            left = {next(keys): write for write in group}
+            for is_last in (False, False, True):
+                try:
+                    failed = list(left) if is_last or len(left) < 2 else self._try_together(left, guards())
+                except SessionExpiredError as error:
+                    errors.update(dict.fromkeys(left, error))
+                    break
+                except Exception:  # such as the size of the whole, so each write has to find its own result
+                    failed = list(left)
+                if not failed:
+                    break
+                for key in failed:
+                    del left[key]
+                    try:
+                        alone(key)
+                    except Exception as error:
+                        errors[key] = error
+        return errors
+
+    def _try_together(self, writes: Mapping[_Key, _Write], guards: Sequence[Check]) -> list[_Key]:
+        """Send one transaction. If it fails, return the write that is the cause, or all writes if none is."""
+        response = self._one(Multi((*guards, *(op for each in writes.values() for op in _operations(each)))))
+        if response.ok:
+            return []
+        owners = [key for key, write in writes.items() for _ in _operations(write)]
+        results = zip(owners, response.results[len(guards) :], strict=False)
+        return [key for key, each in results if each.code is response.code][:1] or list(writes)
 
     def register_session_handler(self, handler: SessionHandler) -> None:
         self.session.register_session_handler(handler)
@@ -140,7 +198,7 @@ class ZnodeAccess:
         self.session.close()
 
     def _fenced_groups(self, groups: Sequence[Sequence[_Write]], fence: int) -> list[Response]:
-        multis = self.session.submit([_with_fence(group, fence) for group in groups])
+        multis = self._requests.submit([_with_fence(group, fence) for group in groups])
         answers: list[Response] = []
         for group, multi in zip(groups, multis, strict=True):
             _check_fence(multi)
@@ -171,7 +229,7 @@ class ZnodeAccess:
         return response if response.code in handled else expect(response, request.path)
 
     def _one(self, request: Request) -> Response:
-        return self.session.submit([request])[0]
+        return self._requests.submit([request])[0]
 
 
 def expect(response: Response, path: str) -> Response:

@@ -72,7 +72,7 @@ class ConfigZnodes(ControllerZnodes):
     def topic_configs(self, topics: Sequence[str]) -> dict[str, dict[str, str]]:
         """The overrides of many topics, pipelined; empty for topics without."""
         self.sync()
-        found = self.read_all([paths.config_entity(f"{paths.TOPIC_CONFIG}/{topic}") for topic in topics])
+        found = self.read_all([paths.topic_config(topic) for topic in topics])
         return {
             topic: {} if item is None else decode_config(item[0]) for topic, item in zip(topics, found, strict=True)
         }
@@ -98,18 +98,40 @@ class ConfigZnodes(ControllerZnodes):
         An entity that is nothing but its config is removed with its last override. Raises `ConfigConflictError`, and
         `ZkError` with `NO_NODE` for a topic that does not exist.
         """
-        entity_type, _, name = entity_path.partition("/")
-        also: list[WriteOp] = [Check(paths.topic(name), ANY_VERSION)] if entity_type == paths.TOPIC_CONFIG else []
-        also.append(Create(*config_notification(entity_path), sequential=True))
-        data = encode_config(config) if config or entity_type not in _REMOVABLE else None
+        data = encode_config(config) if config or entity_path.partition("/")[0] not in _REMOVABLE else None
+        also = _announcement(entity_path)
         self._write(paths.config_entity(entity_path), data, version, also, needs_controller)
         if data is None and entity_path.count("/") == 3:
             self._remove_empty_user(entity_path.rsplit("/", 2)[0])
 
-    def create_with_config(self, znodes: Sequence[Create], entity_path: str, config: Mapping[str, str]) -> None:
-        """Create znodes and replace the overrides of an entity, or do neither. Raises `ZkError` with `NODE_EXISTS`,
-        also if the answer was lost."""
-        self._write(paths.config_entity(entity_path), encode_config(config), ANY_VERSION, znodes, True, exists=False)
+    def change_topic_configs(self, changes: Mapping[str, tuple[Mapping[str, str], int]]) -> dict[str, Exception]:
+        """`change_config` for many topics, given the overrides and the version of each. Returns the errors."""
+
+        def write_of(topic: str, config: Mapping[str, str], version: int) -> Multi:
+            path, data = paths.topic_config(topic), encode_config(config)
+            own = Create(path, data) if version == _NO_ZNODE else SetData(path, data, version)
+            return Multi((own, *_announcement(f"{paths.TOPIC_CONFIG}/{topic}")))
+
+        return self.write_together(
+            {topic: write_of(topic, *change) for topic, change in changes.items()},
+            lambda topic: self.change_config(f"{paths.TOPIC_CONFIG}/{topic}", *changes[topic]),
+            lambda: [self._controller_guard()],
+        )
+
+    def create_with_configs(
+        self, topics: Mapping[str, tuple[Sequence[Create], Mapping[str, str]]]
+    ) -> dict[str, Exception]:
+        """For each topic, create its znodes and replace its overrides, or do neither. Returns the errors.
+
+        The error is a `ZkError` with `NODE_EXISTS` also if the answer was lost.
+        """
+        configs = {name: Create(paths.topic_config(name), encode_config(each)) for name, (_, each) in topics.items()}
+
+        def alone(name: str) -> None:
+            self._write(configs[name].path, configs[name].data, ANY_VERSION, topics[name][0], True, exists=False)
+
+        writes = {name: Multi((configs[name], *znodes)) for name, (znodes, _) in topics.items()}
+        return self.write_together(writes, alone, lambda: [self._controller_guard()])
 
     def _write(
         self,
@@ -172,6 +194,13 @@ class ConfigZnodes(ControllerZnodes):
         if controller.kraft_epoch > 0:
             raise ControllerMovedError("a KRaft controller owns this cluster: configs cannot be written directly")
         return Check(paths.CONTROLLER, version)
+
+
+def _announcement(entity_path: str) -> list[WriteOp]:
+    """The rest of the transaction that changes an entity's configs. A topic must still exist."""
+    entity_type, _, name = entity_path.partition("/")
+    checks = [Check(paths.topic(name), ANY_VERSION)] if entity_type == paths.TOPIC_CONFIG else []
+    return [*checks, Create(*config_notification(entity_path), sequential=True)]
 
 
 def _failed(ops: Sequence[WriteOp], response: Response) -> WriteOp | None:

@@ -40,12 +40,12 @@ def read_origin_znodes(zk: ZnodeAccess, topics: Sequence[str]) -> dict[str, Orig
     """Return the current znodes of those topics that have one. Content that cannot be read is logged and left out."""
     zk.sync()
     found = {}
-    for topic, item in zip(topics, zk.read_all([_path(topic) for topic in topics]), strict=True):
+    for topic, item in zip(topics, zk.read_all([origin_path(topic) for topic in topics]), strict=True):
         try:
             if item is not None:
                 found[topic] = _decode(item[0], item[1].version)
         except (KeyError, TypeError, ValueError):
-            logger.error("%s cannot be read, so the topic counts as no copy; delete the znode", _path(topic))
+            logger.error("%s cannot be read, so the topic counts as no copy; delete the znode", origin_path(topic))
     return found
 
 
@@ -59,13 +59,13 @@ def write_origin_znodes(zk: ZnodeAccess, changes: Sequence[OriginChange]) -> lis
         if response.code in (Code.BAD_VERSION, Code.NODE_EXISTS, Code.NO_NODE):
             conflicts.append(change.topic)
         else:
-            expect(response, _path(change.topic))
+            expect(response, origin_path(change.topic))
     return conflicts
 
 
 def _write_of(change: OriginChange) -> Multi:
     topic, topic_id, origin, stored = change
-    path = _path(topic)
+    path = origin_path(topic)
     own: WriteOp
     if origin is None:
         own = Delete(path, -1 if stored is None else stored.version)
@@ -75,7 +75,7 @@ def _write_of(change: OriginChange) -> Multi:
     return Multi((own, Create(*config_notification(f"{paths.TOPIC_CONFIG}/{topic}"), sequential=True)))
 
 
-def _path(topic: str) -> str:
+def origin_path(topic: str) -> str:
     return f"{paths.topic(topic)}/origin"
 
 

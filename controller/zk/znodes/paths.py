@@ -97,6 +97,10 @@ def delete_topic(name: str) -> str:
     return f"{DELETE_TOPICS}/{name}"
 
 
+def topic_config(name: str) -> str:
+    return config_entity(f"{TOPIC_CONFIG}/{name}")
+
+
 def config_entity(entity_path: str) -> str:
     """The config znode of an entity path such as `topics/t` or `users/alice/clients/app` (names sanitized)."""
     return f"{CONFIG}/{entity_path}"

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 
-from odradek.controller.zk.ops import Code, Create, Delete, Response, SetData
-from odradek.controller.zk.session import ZkError
+from odradek.controller.zk.ops import Code, Create, Delete, GetChildren, GetData, Multi, Response, SetData
+from odradek.controller.zk.session import RequestTooLargeError, SessionExpiredError, ZkError
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.access import MAX_ATTEMPTS, UNFENCED, ZnodeAccess
 from odradek.controller.zk.znodes.eligible import decode_eligibility, eligibility_path, once_written, state_write
 from odradek.controller.zk.znodes.log_starts import start_path
+from odradek.controller.zk.znodes.origins import origin_path
 from odradek.controller.zk.znodes.payloads import (
     PartitionState,
     PayloadError,
@@ -73,20 +75,45 @@ class TopicZnodes(ZnodeAccess):
         """Replace a topic's id and assignment; anything that must survive is in `znode`."""
         self._checked_write(SetData(paths.topic(topic), encode_topic(znode)), fence)
 
-    def delete_topic_tree(self, topic: str, fence: int) -> None:
-        """Delete `/brokers/topics/T` with all its partitions: states, partitions, their parent, the topic."""
-        partitions = [TopicPartition(topic, number) for number in sorted(self.partition_numbers(topic))]
+    def partition_counts(self, topics: Sequence[str]) -> dict[str, int]:
+        """The number of partitions in each topic's znode, which is 0 if that is missing or unreadable."""
+        counts = dict.fromkeys(topics, 0)
+        for topic, found in zip(
+            topics, self._requests.submit([GetData(paths.topic(it)) for it in topics]), strict=True
+        ):
+            with suppress(PayloadError):
+                counts[topic] = len(decode_topic(topic, found.data).assignment)
+        return counts
+
+    def delete_topic_trees(self, topics: Sequence[str], fence: int) -> dict[str, ZkError]:
+        """Delete each `/brokers/topics/T` from the leaves up. Returns the errors of the topics that remain."""
+        listings = self._requests.submit([GetChildren(paths.topic_partitions(it), watch=False) for it in topics])
+        partitions = [
+            TopicPartition(topic, number)
+            for topic, listing in zip(topics, listings, strict=True)
+            for number in sorted(map(int, filter(str.isdecimal, listing.children)))
+        ]
         # One znode that is missing or still has a child would fail its whole batch.
         optional = [path_of(partition) for partition in partitions for path_of in (eligibility_path, start_path)]
-        found = zip(optional, self.read_all(optional), strict=True)
-        self.fenced([Delete(path) for path, znode in found if znode is not None], fence)
-        self.fenced([Delete(paths.partition_state(partition)) for partition in partitions], fence)
-        self.fenced([Delete(paths.topic_partition(partition)) for partition in partitions], fence)
-        # Whatever the batches did not know of, and the rest of the tree.
-        self.delete_recursive(paths.topic(topic), fence)
+        optional += map(origin_path, topics)
+        found = zip(optional, self._requests.submit(list(map(GetData, optional))), strict=True)
+        doomed = [path for path, response in found if response.ok]
+        doomed += (*map(paths.partition_state, partitions), *map(paths.topic_partition, partitions))
+        doomed += (paths.topic_partitions(topic) for topic, each in zip(topics, listings, strict=True) if each.ok)
+        doomed += map(paths.topic, topics)
+        answers = dict(zip(doomed, self.fenced(list(map(Delete, doomed)), fence), strict=True))
+        errors = {}
+        for topic in (each for each in topics if not answers[paths.topic(each)].ok):
+            try:
+                self.delete_recursive(paths.topic(topic), fence)  # with whatever the batches did not know of
+            except SessionExpiredError:
+                raise
+            except ZkError as error:
+                errors[topic] = error
+        return errors
 
-    def delete_topic_config(self, topic: str, fence: int) -> None:
-        self.fenced([Delete(paths.config_entity(f"{paths.TOPIC_CONFIG}/{topic}"))], fence)
+    def delete_topic_configs(self, topics: Iterable[str], fence: int) -> None:
+        self.fenced([Delete(paths.topic_config(topic)) for topic in topics], fence)
 
     # -- partitions --------------------------------------------------------------------------------------------------
 
@@ -170,6 +197,41 @@ class TopicZnodes(ZnodeAccess):
     def create_delete_topic(self, topic: str) -> None:
         """Ask for the deletion of a topic. Asking again is no error."""
         self.create_recursive(paths.delete_topic(topic), None, fail_if_exists=False)
+
+    def create_delete_topics(self, topics: Sequence[str]) -> dict[str, ZkError]:
+        """`create_delete_topic` for those of many topics that exist, in one transaction. Returns the errors.
+
+        If that fails, its answer may have been lost, and some topics may be gone or even recreated by now. So only
+        those that are still the same get their markers then.
+        """
+        before, errors = self._unmarked(topics)
+        left = list(before)
+        if len(left) > 1:
+            with suppress(RequestTooLargeError):
+                if self._one(Multi(tuple(Create(paths.delete_topic(each)) for each in left))).ok:
+                    return errors
+            now, failures = self._unmarked(left)
+            errors |= {topic: error for topic, error in failures.items() if error.code is not Code.NO_NODE}
+            left = [topic for topic, czxid in now.items() if czxid == before[topic]]
+        for topic, response in zip(
+            left, self._requests.submit([Create(paths.delete_topic(it)) for it in left]), strict=True
+        ):
+            if response.code is Code.NO_NODE:
+                self.create_delete_topic(topic)  # with its parent
+            elif response.code not in (Code.OK, Code.NODE_EXISTS):
+                errors[topic] = ZkError(response.code, paths.delete_topic(topic))
+        return errors
+
+    def _unmarked(self, topics: Sequence[str]) -> tuple[dict[str, int], dict[str, ZkError]]:
+        """The zxid that created each topic that is not marked for deletion, and the errors, such as `NO_NODE`."""
+        reads = [GetData(path_of(each)) for path_of in (paths.delete_topic, paths.topic) for each in topics]
+        responses, found, errors = self._requests.submit(reads), {}, {}
+        for topic, marker, znode in zip(topics, responses, responses[len(topics) :], strict=False):
+            if not znode.ok or znode.stat is None:
+                errors[topic] = ZkError(znode.code, paths.topic(topic))
+            elif not marker.ok:
+                found[topic] = znode.stat.czxid
+        return found, errors
 
     def topics_to_delete(self) -> set[str]:
         """Topics queued for deletion. Arms the child watch if a handler is registered."""

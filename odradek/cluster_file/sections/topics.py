@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from odradek.cluster_file.sections.configs import Described
 
 _FACTOR = "replication-factor"
-_TOPIC_WEIGHT = 5
+_TOPIC_WEIGHT = 1
 """The controller's work for a topic, in that for a partition."""
 
 

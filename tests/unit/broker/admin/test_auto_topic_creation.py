@@ -84,7 +84,9 @@ def test_a_topic_that_exists_is_told_of_where_brokers_are_missing() -> None:
     cache = MetadataCache(0)
     cache.begin_with(LiveBroker(0, {"PLAINTEXT": ("127.0.0.1", 9092)}, None))
     config = KafkaConfig({"zookeeper.connect": "127.0.0.1:1", "broker.id": "0", "default.replication.factor": "3"})
-    zookeeper = AdminZkClient(Mock(topic_names=lambda: {"here"}, children=Mock(return_value=[])), chance=SystemChance())
+    zk = Mock(topic_names=lambda: {"here"}, children=Mock(return_value=[]), create_with_configs=lambda _: {})
+    zk.reading_ahead.return_value = zk
+    zookeeper = AdminZkClient(zk, chance=SystemChance())
     admin = TopicAdmin(config, zookeeper, cache, Mock())
     creation = AutoTopicCreation(config, admin, ManualClock(), lambda: True)
     assert creation.create(["here", "new"]) == {

@@ -69,8 +69,13 @@ def test_only_blocked_topics_are_retried_and_the_wait_ends_before_the_timeout():
         return CreatableTopicResult(name=topic.name, error_code=ErrorCode.NONE if is_free else EXISTS)
 
     topics = [CreatableTopic(name=name) for name in ("new", "taken", "slow", "stuck")]
-    retries = CreationRetries(lambda name: name != "taken", scheduler, clock)
-    retries.run(topics, create, 10_000, lambda *response: responses.append(response))
+    retries = CreationRetries(lambda names: set(names) - {"taken"}, scheduler, clock)
+    retries.run(
+        topics,
+        lambda some: {each.name: create(each) for each in some},
+        10_000,
+        lambda *response: responses.append(response),
+    )
     for _ in range(1_000):
         clock.advance(10)
         scheduler.tick()

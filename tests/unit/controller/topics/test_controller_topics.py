@@ -106,7 +106,7 @@ def test_topic_deletion(cluster: Harness) -> None:
     assert cluster.leader_isr(tp("t-0")) == (3, (3,), 0)
 
 
-@pytest.mark.parametrize("step", ["delete_topic_config", "delete_topic_tree", "delete_topic_markers"])
+@pytest.mark.parametrize("step", ["delete_topic_configs", "delete_topic_trees", "delete_topic_markers"])
 def test_what_a_controller_has_begun_to_delete_goes_with_the_next(
     cluster: Harness, step: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -185,7 +185,7 @@ def test_partitions_added_to_a_topic_being_deleted_are_taken_back(cluster: Harne
 
 def test_topic_removed_by_hand_is_forgotten(cluster: Harness) -> None:
     cluster.create_topic("t", {0: [1, 2]})
-    cluster.zk.delete_topic_tree("t", -1)
+    cluster.zk.delete_topic_trees(["t"], -1)
     cluster.run_until(lambda: "t" not in cluster.context.topics, "forgetting")
     assert tp("t-0") not in cluster.context.leadership
     cluster.create_topic("t", {0: [2]})

@@ -17,7 +17,7 @@ def test_the_round_trips_do_not_grow_with_the_partitions(cluster, monkeypatch, c
         for number in range(0, count, 2):
             zk.create_recursive(f"{paths.topic_partition(TopicPartition(topic, number))}/{child}", b"{}")
         monkeypatch.setattr(zk.session, "submit", submit := Mock(wraps=zk.session.submit))
-        zk.delete_topic_tree(topic, cluster.context.epoch_zk_version)
+        zk.delete_topic_trees([topic], cluster.context.epoch_zk_version)
         assert not zk.exists(paths.topic(topic))
         return submit.call_count
 

@@ -190,15 +190,15 @@ def test_topics_and_deletion(zk: ZkClient, fence: int) -> None:
     zk.create_delete_topic("t")
     zk.create_delete_topic("t")
     assert zk.topics_to_delete() == {"t"}
-    zk.delete_topic_tree("t", fence)
-    zk.delete_topic_config("t", fence)
+    zk.delete_topic_trees(["t"], fence)
+    zk.delete_topic_configs(["t"], fence)
     zk.delete_topic_markers(["t", "never"], fence)
     assert zk.topic_names() == {"u"}
     assert zk.topics_to_delete() == set()
     assert zk.config_entities("topics") == []
-    zk.delete_topic_tree("t", fence)
+    zk.delete_topic_trees(["t"], fence)
     with pytest.raises(ControllerMovedError):
-        zk.delete_topic_tree("u", fence + 1)
+        zk.delete_topic_trees(["u"], fence + 1)
 
 
 def test_notifications(zk: ZkClient, fence: int) -> None:

@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 
 from odradek.broker.requests.checks.config_resources import alter_each
@@ -16,7 +18,7 @@ def resource(name: str) -> AlterConfigsResource:
 def test_each_resource_is_answered_for_itself(caplog: pytest.LogCaptureFixture) -> None:
     altered: list[str] = []
 
-    def alter(each: AlterConfigsResource) -> None:
+    def alter(_admin, each: AlterConfigsResource) -> None:
         if each.resource_name == "refused":
             raise ApiError(ErrorCode.INVALID_CONFIG, "no such key")
         if each.resource_name == "unknown":
@@ -26,7 +28,8 @@ def test_each_resource_is_answered_for_itself(caplog: pytest.LogCaptureFixture) 
         altered.append(each.resource_name)
 
     names = ["first", "twice", "refused", "broken", "unknown", "twice", "last"]
-    answers = alter_each([resource(name) for name in names], alter, AlterConfigsResourceResponse)
+    admin = Mock(for_topics=Mock(return_value=Mock(flush=dict)))
+    answers = alter_each(admin, [resource(name) for name in names], alter, AlterConfigsResourceResponse)
     unknown = (ErrorCode.UNKNOWN_SERVER_ERROR, ErrorCode.UNKNOWN_SERVER_ERROR.message)
     assert [(each.resource_name, each.error_code, each.error_message) for each in answers] == [
         ("first", 0, None),
