@@ -76,6 +76,8 @@ class Variant:
     """For a Kafka whose heap is not that of its start script."""
     sync_delay_ms: float = 0
     """What each of its syncs takes beyond the disk's own time."""
+    is_secured: bool = True
+    """Whether a cluster of several brokers has an authorizer, a TLS listener and a quota."""
 
 
 ODRADEK = Variant("odradek")
@@ -116,7 +118,7 @@ class Target:
         self.stop()
         self._directory.mkdir()
         variant, settings, tls = self.variant, {**SETTINGS, **self.variant.settings}, None
-        if self._count > 1:
+        if self._count > 1 and variant.is_secured:
             authority = Authority()
             settings |= SECURITY | of_listener("ssl", server_settings(authority.issue(), authority, self._directory))
             tls = ssl.create_default_context(cadata=authority.pem)

@@ -75,7 +75,7 @@ class Result:
         path.with_suffix(".md").write_text("\n".join(tables(self.rows)) + "\n", encoding="utf-8")
 
 
-def _positive(text: str) -> int:
+def positive(text: str) -> int:
     if not text.isdecimal() or not int(text):
         raise argparse.ArgumentTypeError(f"{text!r} is not a positive integer")
     return int(text)
@@ -87,7 +87,7 @@ def add_target_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--tree", type=Path, action="append", default=[], help="another source tree; repeatable")
     parser.add_argument("--kafka-setting", action="append", default=[], metavar="KEY=VALUE", help="repeatable")
     parser.add_argument(
-        "--kafka-heap", type=_positive, action="append", default=[], metavar="MB", help="another Kafka; repeatable"
+        "--kafka-heap", type=positive, action="append", default=[], metavar="MB", help="another Kafka; repeatable"
     )
 
 
@@ -122,18 +122,18 @@ def _parser() -> argparse.ArgumentParser:
     add = parser.add_argument
     add("--only", default="", help="comma-separated: names of any cells, or parts of the names that --list shows")
     add("--synced", action="store_true", help="only the writes, synced: in Kafka by flush.messages=1")
-    add("--sync-delay", type=_positive, default=0, metavar="MS", help="with --synced: add this to every sync")
+    add("--sync-delay", type=positive, default=0, metavar="MS", help="with --synced: add this to every sync")
     add("--brokers", type=int, choices=(1, 3), help="only the cells whose cluster has this size")
     add("--seed", type=int, help="draw cells from this seed instead of the fixed ones")
-    add("--cells", type=_positive, help="how many cells to draw (10)")
+    add("--cells", type=positive, help="how many cells to draw (10)")
     add("--list", action="store_true", help="print the names of the cells and exit")
     add_target_options(parser)
     add("--cores", choices=list(cores.CELLS), help="--processes auto in place of pure, on these cells of one machine")
     add("--docs", action="store_true", help="with --cores: write its tables into the manual")
     add("--seconds", type=float, help=f"the length of a window ({Plan.seconds:g})")
-    add("--rounds", type=_positive, help=f"for every target ({Plan.rounds}, and {Plan.pure_rounds} for pure)")
+    add("--rounds", type=positive, help=f"for every target ({Plan.rounds}, and {Plan.pure_rounds} for pure)")
     add("--warm-up", type=float, help=f"Kafka's minimum shared warm-up in seconds ({Plan.jvm_s:g})")
-    add("--settle", type=_positive, help=f"seconds a cell may wait for Kafka's compilers ({Plan.settle_s:g})")
+    add("--settle", type=positive, help=f"seconds a cell may wait for Kafka's compilers ({Plan.settle_s:g})")
     add("--spare", type=float, help=f"seconds a cell for repeated rounds ({Plan.spare_s:g})")
     add("--limit", type=float, default=float("inf"), help="start no cell after this many seconds")
     add("--latency", action="store_true", help="also measure end-to-end latency on the warm single brokers")

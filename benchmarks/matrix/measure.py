@@ -8,12 +8,13 @@ import signal
 import statistics
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field
+from typing import Any, Protocol
 
 from benchmarks.matrix.cells import Cell
 from benchmarks.matrix.clusters import PURE, Target
-from benchmarks.matrix.loads import Load, Sample, loaded
+from benchmarks.matrix.loads import Sample, loaded
 from benchmarks.matrix.report import CPU, MEMORY
 from benchmarks.method.machine_load import LoadMeter
 from benchmarks.method.results import CLIENT, Row
@@ -27,6 +28,32 @@ COMPILING = 0.1
 """The share of one core above which a JVM's compilers count as active."""
 CLIENT_BOUND = 0.85
 """The share of one core above which the load generator may limit the rate."""
+
+
+class Measured(Protocol):
+    """A cell of the matrix, or a load of another benchmark that uses this method."""
+
+    @property
+    def name(self) -> str: ...
+
+    @property
+    def unit(self) -> str: ...
+
+
+class Running(Protocol):
+    """A cell's topic and clients on one target."""
+
+    @property
+    def stored_bytes(self) -> int: ...
+
+    def window(self, seconds: float, compare_bytes: bool = False) -> Sample: ...
+
+
+Opener = Callable[[Any, Target], AbstractContextManager[Running]]
+
+
+def _open_cell(cell: Cell, target: Target) -> AbstractContextManager[Running]:
+    return loaded(cell, target.brokers)
 
 
 @dataclass(frozen=True)
@@ -76,16 +103,17 @@ class Round:
 class Run:
     """One cell on one target."""
 
-    cell: Cell
+    cell: Measured
     target: Target
     rounds: list[Round] = field(default_factory=list)
+    open: Opener = _open_cell
     _stack: ExitStack = field(default_factory=ExitStack)
-    _load: Load | None = None
+    _load: Running | None = None
 
     def window(self, seconds: float) -> Round:
         with limited(STEP_LIMIT_S + seconds):
             if self._load is None:
-                self._load = self._stack.enter_context(loaded(self.cell, self.target.brokers))
+                self._load = self._stack.enter_context(self.open(self.cell, self.target))
                 self._load.window(0, compare_bytes=True)
             compiled = self.target.compiler_seconds()
             with (meter := LoadMeter()).watching():
@@ -124,15 +152,15 @@ def _client_share(each: Round) -> float:
     return each.sample.client_cpu_s / each.sample.seconds
 
 
-def rows_of(cell: Cell, runs: Sequence[Run]) -> list[Row]:
-    """The figures of a cell. A ratio is the median of the ratios to Kafka's window in the same round."""
+def rows_of(cell: Measured, runs: Sequence[Run], base: str = "kafka") -> list[Row]:
+    """The figures of a cell. A ratio is the median of the ratios to the window of `base` in the same round."""
     named = {run.target.name: run for run in runs}
     rates = {name: {number: each.sample.rate for number, each in run.counted.items()} for name, run in named.items()}
     ratios = {}
-    if kafka := rates.get("kafka"):
+    if kafka := rates.get(base):
         usual = statistics.median(kafka.values())
         for name, own in rates.items():
-            if name != "kafka":
+            if name != base:
                 ratios[name] = statistics.median(rate / kafka.get(number, usual) for number, rate in own.items())
     flags = {name: run.flags for name, run in named.items()}
 
@@ -152,12 +180,13 @@ def rows_of(cell: Cell, runs: Sequence[Run]) -> list[Row]:
 class Matrix:
     """Measures cells. A target that fails in a cell is entered in `failures`, and everything else continues."""
 
-    def __init__(self, plan: Plan, cells: int) -> None:
+    def __init__(self, plan: Plan, cells: int, opener: Opener = _open_cell) -> None:
+        self._open = opener
         self.failures: dict[str, str] = {}
         self._plan = plan
         self._spare_s = plan.spare_s * cells
 
-    def warm(self, target: Target, cells: Sequence[Cell]) -> None:
+    def warm(self, target: Target, cells: Sequence[Measured]) -> None:
         """The shared warm-up of a JVM. It visits every cell twice, because new code paths discard compiled code."""
         plan = self._plan
         if not target.is_jvm or not plan.jvm_s:
@@ -167,7 +196,7 @@ class Matrix:
         target.set_compiler_niceness(-5)
         began, visits = time.monotonic(), [*cells, *cells]
         for number, cell in enumerate(visits, 1):
-            run, until = Run(cell, target), began + total * number / len(visits)
+            run, until = Run(cell, target, open=self._open), began + total * number / len(visits)
             if number > len(cells) and time.monotonic() > until:
                 continue
             with self._guarded(run, []):
@@ -180,7 +209,11 @@ class Matrix:
 
     def measure(self, cell: Cell, targets: Sequence[Target]) -> list[Row]:
         """The rows of the targets that did not fail."""
-        plan, runs = self._plan, [Run(cell, target) for target in targets if target.is_running]
+        return rows_of(cell, runs) if (runs := self.runs(cell, targets)) else []
+
+    def runs(self, cell: Measured, targets: Sequence[Target]) -> list[Run]:
+        """The finished runs of the targets that did not fail."""
+        plan, runs = self._plan, [Run(cell, target, open=self._open) for target in targets if target.is_running]
         for run in list(runs):
             with self._guarded(run, runs):
                 self._warm_cell(run)
@@ -194,7 +227,7 @@ class Matrix:
         for run in list(runs):
             with self._guarded(run, runs):
                 run.close()
-        return rows_of(cell, runs) if runs else []
+        return runs
 
     def _warm_cell(self, run: Run) -> None:
         plan = self._plan

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from contextlib import closing
+from types import SimpleNamespace
 
 import pytest
 
@@ -13,7 +15,9 @@ from benchmarks.method import raw_topic
 from benchmarks.method.closed_loop import write
 from benchmarks.method.raw_clients import CLASSIC, MODERN, Versions
 from benchmarks.method.targets import OdradekTarget
+from benchmarks.throughput.producers.loads import CLIENTS, LOADS, Client
 from odradek.dev.ports import free_ports
+from tests.reference import kafka
 from tests.support.cluster import CLOCK
 from tests.support.zookeeper_servers import zookeeper_server
 
@@ -45,6 +49,20 @@ def test_the_latency_is_measured_window_after_window(brokers: raw_topic.Brokers)
     with LATENCY.prepare(brokers) as window:
         for _ in range(2):
             assert next(iter(window(0.01).values())) > 0
+
+
+@pytest.mark.parametrize("name", CLIENTS)
+def test_a_default_producer_counts_the_records_that_the_topic_has(brokers, name, monkeypatch):
+    if name == "java":
+        kafka.require()
+    monkeypatch.setattr("benchmarks.throughput.producers.loads.os.sync", lambda: None)
+    target = SimpleNamespace(name="odradek", brokers=brokers)
+    with closing(Client(name)) as client, client.sending(LOADS[1], target) as sending:
+        assert sending.window(0.01).amount > 0
+        write([sending.topic.producer(MODERN.produce, 0, BATCH, acks=-1)], 0)
+        monkeypatch.setattr("benchmarks.throughput.producers.loads.WAIT_S", 0)
+        with pytest.raises(RuntimeError, match="acknowledged were"):
+            sending.window(0.01)
 
 
 @pytest.mark.parametrize("versions", [CLASSIC, MODERN])

@@ -1,0 +1,3 @@
+from benchmarks.throughput.producers.command import main
+
+main()
