@@ -1,6 +1,6 @@
 """All that a broker does with requests when it may have been replaced. `replication/leader/isolation.py` judges that.
 
-While it is in doubt, a request waits for a sign if it would write (`wait_to_write`), or if its response could send a
+Without a recent sign, a request waits for one if it would write (`wait_to_write`), or if its response could send a
 client back to an earlier offset (`wait_to_read`). Those responses are OffsetFetch and FindCoordinator for a coordinator
 on this broker, and OFFSET_OUT_OF_RANGE beyond the end of a log. If no sign comes in time, the connection is closed.
 
