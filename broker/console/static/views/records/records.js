@@ -236,7 +236,7 @@ export async function show({ page, main, life, facts }) {
   life.on(document, "keydown", (event) => event.key === "Escape" && !aside.hidden && !event.target.closest("input, select, textarea, dialog") && close());
   life.signal.addEventListener("abort", () => running?.controller.abort());
   live.setAttribute("aria-pressed", String(isLive()));
-  await poll(life, TOPICS_MS, controls.load);
+  await poll(life, TOPICS_MS, controls.load, { maxMs: 60_000 });
   const wanted = current().parameters.get("record");
   const first = ask("anew").then(() => openLinked(wanted)).catch((error) => error.name === "AbortError" || notices.show([["bad", error.message]]));
   // A search can take long, and the view is usable meanwhile.
