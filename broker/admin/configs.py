@@ -24,7 +24,7 @@ from odradek.broker.config.topic_config import validate_topic_overrides
 from odradek.broker.coordinators.groups.consumer.config import is_enabled
 from odradek.broker.monitoring.telemetry.subscriptions import MatchError, Subscription
 from odradek.controller.zk.znodes import paths
-from odradek.controller.zk.znodes.configs import ANY_VERSION, without_conflict
+from odradek.controller.zk.znodes.configs import ANY_VERSION, ConfigConflictError, without_conflict
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 if TYPE_CHECKING:
@@ -83,7 +83,13 @@ class ConfigAdmin:
 
     def flush(self) -> dict[str, Exception]:
         """Write the topics' configs that `for_topics` has kept back. Returns the errors, such as conflicts."""
-        return self._admin.change_topic_configs(self._unwritten or {})
+        unwritten, errors = self._unwritten or {}, dict[str, Exception]()
+        if len(unwritten) > 1:  # a version does not show that a topic was created again during the others' checks
+            znodes = list(map(paths.topic_config, unwritten))
+            before, now = (zk.read_all(znodes) for zk in (self._zk, self._zk.reading_ahead(())))
+            readings = zip(unwritten, before, now, strict=True)
+            errors = {topic: ConfigConflictError(topic) for topic, first, second in readings if first != second}
+        return errors | self._admin.change_topic_configs({it: unwritten[it] for it in unwritten if it not in errors})
 
     def stored(self, resource_type: int, name: str) -> dict[str, str]:
         """The overrides that ZooKeeper has for a resource that is no logger, passwords in clear.

@@ -17,6 +17,7 @@ from odradek.controller.events.manager import ControllerState
 from odradek.controller.events.portions import SIZE
 from odradek.controller.events.survey import Survey
 from odradek.controller.events.term import enqueue_in_term
+from odradek.controller.topic_names import INTERNAL_TOPICS
 
 LIMIT_MS: Final = 5_000
 """The longest wait for a portion. It is enough for a slow disk, and a broker that hangs causes it only once."""
@@ -34,13 +35,12 @@ class Backlog:
         """How many topics came together with each. Those of a small request go before the rest of a large one."""
 
     def update(self, topics: set[str]) -> list[str]:
-        """Let exactly these topics wait, except for a new one that comes alone, which is returned."""
+        """Let exactly these topics wait, except for new ones that come alone or are internal, which are returned."""
         new = sorted(topics - self.waiting.keys())
         self.waiting = {topic: count for topic, count in self.waiting.items() if topic in topics}
-        if len(new) == 1:
-            return new
-        self.waiting |= dict.fromkeys(new, len(new))
-        return []
+        urgent = [topic for topic in new if len(new) == 1 or topic in INTERNAL_TOPICS]
+        self.waiting |= {topic: len(new) for topic in new if topic not in urgent}
+        return urgent
 
 
 class Portioning:

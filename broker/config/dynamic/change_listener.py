@@ -122,19 +122,24 @@ class ConfigListener:
 
     def _apply(self, *entity_paths: str) -> None:
         handled = [each for each in entity_paths if each.partition("/")[0] in self._handlers]
-        topics = []
+        applied: dict[str, Mapping[str, str]] = {}
         with self._applying:  # else what was read first could be applied last
-            zk = self._zk.reading_ahead(map(paths.config_entity, handled))
-            for entity_path in handled:
-                entity_type, _, name = entity_path.partition("/")
-                overrides = zk.config(entity_path)
-                self._handlers[entity_type](name, overrides)
-                if entity_type == paths.TOPIC_CONFIG:
-                    topics.append(name)
-                else:
-                    (self._set.add if overrides else self._set.discard)(entity_path)
-            if topics:
+            # A topic that is created again sends no notification, so what has been read ahead is read once more.
+            for _ in range(2 if len(handled) > 1 else 1):
+                zk = self._zk.reading_ahead(map(paths.config_entity, handled))
+                for entity_path in handled:
+                    if (overrides := zk.config(entity_path)) != applied.get(entity_path):
+                        self._hand_over(entity_path, overrides)
+                        applied[entity_path] = overrides
+            entities = (each.partition("/") for each in handled)
+            if topics := [name for entity_type, _, name in entities if entity_type == paths.TOPIC_CONFIG]:
                 self._on_topics(topics)
+
+    def _hand_over(self, entity_path: str, overrides: dict[str, str]) -> None:
+        entity_type, _, name = entity_path.partition("/")
+        self._handlers[entity_type](name, overrides)
+        if entity_type != paths.TOPIC_CONFIG:
+            (self._set.add if overrides else self._set.discard)(entity_path)
 
 
 class DynamicBrokerConfig:

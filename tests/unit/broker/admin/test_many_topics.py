@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from odradek.broker.admin.configs import ConfigAdmin
 from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.controller.zk.ops import Multi
 from odradek.log.files.checkpoint import OffsetCheckpoint
@@ -175,3 +176,17 @@ def test_a_topic_that_another_writer_has_changed_meanwhile_is_altered_again(brok
     seen.before_write.append(lambda: broker.context.zk_admin.change_configs("topics/b", {key: "0:9"}))
     assert alter(broker, dict.fromkeys("abc", "0:1"), key, APPEND) == [0, 0, 0]
     assert described(broker, "abc", key) == ["0:1", "0:9,0:1", "0:1"]
+
+
+def test_a_topic_that_is_created_again_within_a_portion_keeps_its_own_configs(broker, monkeypatch):
+    create(broker, list(map(topic, "ab")))
+    real = ConfigAdmin.flush
+
+    def flush_after_a_recreation(admin):
+        broker.call(DeleteTopicsRequest(topic_names=["b"], timeout_ms=60_000), 5)
+        assert create(broker, [topic("b", "-1")]) == [0]
+        return real(admin)
+
+    monkeypatch.setattr(ConfigAdmin, "flush", flush_after_a_recreation)
+    assert alter(broker, dict.fromkeys("ab", "2000"), "segment.ms") == [0, 0]
+    assert (described(broker, "ab"), described(broker, "b", "segment.ms")) == (["1000000", "-1"], ["2000"])

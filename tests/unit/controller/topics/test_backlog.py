@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.controller.events.portions import SIZE
-from odradek.controller.topics.backlog import LIMIT_MS
+from odradek.controller.topics.backlog import LIMIT_MS, Backlog
 from odradek.controller.zk.ops import Delete
 from odradek.controller.zk.znodes import paths
 from odradek.log.topic_partition import TopicPartition
@@ -143,3 +143,9 @@ def test_a_topic_with_znodes_of_others_is_deleted_with_the_rest(cluster):
     delete(cluster, NAMES[:3])
     assert cluster.zk.topic_names() == cluster.zk.topics_to_delete() == set()
     assert cluster.zk.config_entities("topics") == []
+
+
+def test_an_internal_topic_never_waits():
+    backlog = Backlog(lambda: None)
+    assert backlog.update({"a", "b", "__consumer_offsets"}) == ["__consumer_offsets"]
+    assert list(backlog.waiting) == ["a", "b"]

@@ -6,6 +6,7 @@ import pytest
 
 from odradek.broker.admin.topics import TopicAdmin
 from odradek.broker.cluster.metadata_cache import LiveBroker, MetadataCache
+from odradek.broker.config.dynamic.change_listener import ConfigListener
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.security.acl.bindings import ALLOW, Entry, Pattern, decode_entries
 from odradek.broker.security.acl.store import AclStore, path_of
@@ -216,3 +217,22 @@ def test_partitions_are_added_to_the_topic_that_has_the_name_at_that_time(zk, ad
     grown = [CreatePartitionsTopic(name=name, count=2, assignments=None) for name in "ab"]
     topics.create_partitions(grown, 0, False, lambda results: None)
     assert (zk.topic("b").topic_id, len(zk.topic("b").assignment)) == (*recreated, 2)
+
+
+def test_configs_that_were_read_ahead_do_not_stay_on_a_topic_that_is_created_again():
+    zk, applied = ZkClient(Counted(ZooKeeperModel(ManualClock()))), {}
+    zk.create_startup_paths()
+    zk.register_controller(1, 1)
+    admin = AdminZkClient(zk, chance=SeededChance(1))
+    for name in "ab":
+        admin.create_topic(name, {0: [1]}, {"retention.ms": "1000"})
+
+    def apply(name, overrides):
+        applied[name] = overrides["retention.ms"]
+        if name == "a":
+            zk.delete_topic_configs(["b"], -1)
+            zk.delete_topic_trees(["b"], -1)
+            admin.create_topic("b", {0: [1]}, {"retention.ms": "-1"})
+
+    ConfigListener(zk, {"topics": apply}, ManualClock())._apply("topics/a", "topics/b")
+    assert applied == {"a": "1000", "b": "-1"}
