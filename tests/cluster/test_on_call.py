@@ -13,6 +13,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.client.times import parse_duration
 from odradek.dev.ports import free_ports
+from odradek.network.client.group_offsets import commit_offsets
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from tests.cluster.test_deleted_credentials import Browser
 from tests.contract.test_acls import creation
@@ -331,3 +332,15 @@ def test_a_silent_broker_is_named_and_the_others_are_listed(cluster):
         cluster.brokers[2].resume()
     assert "User:alice" in done.out
     assert "lacks the clients of broker 2" in done.err
+
+
+def test_the_age_in_a_partition_without_a_leader_is_unknown(make_cluster):
+    cluster = make_cluster(["odradek"] * 2, settings={"offsets.topic.replication.factor": "2"})
+    first, second = cluster.brokers
+    topic = cluster.create_topic(partitions=2, replication_factor=1)
+    for number in range(2):
+        with cluster.client() as client:
+            commit_offsets(client, topic, {(topic, number): (0, "")})
+    second.stop()
+    told = run("groups", "describe", topic, "-b", f"{first.host}:{first.port}")
+    assert (told.out.count("unknown"), "AGE unknown" in told.err) == (1, True), told

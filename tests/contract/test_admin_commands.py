@@ -13,6 +13,7 @@ from odradek.log.records.old_formats import iter_entries
 from tests.support import wire
 from tests.support.cluster import Cluster
 from tests.support.commands import Done, run
+from tests.support.moves import commit
 from tests.support.polling import eventually
 
 
@@ -454,6 +455,12 @@ def test_the_list_of_clients_says_on_kafka_that_it_needs_odradek(cluster: Cluste
         assert (done.out, "needs Odradek" in done.err) == ("", True)
     else:
         assert "odradek" in {each["software"] for each in odradek(cluster, "clients", "list", "--json").json}
+
+
+def test_a_position_beyond_the_end_is_named(cluster: Cluster, topic: str) -> None:
+    commit(cluster, topic, topic, 99)
+    told = run("groups", "describe", topic, "-b", cluster.bootstrap).err
+    assert f"CURRENT-OFFSET is beyond the end of {topic}-0" in told
 
 
 def test_a_marked_reset_is_stored_and_its_lag_has_an_age(cluster: Cluster, topic: str) -> None:

@@ -12,8 +12,8 @@ from odradek.network.client.cluster_client import ClusterClient
 _TIME_MS = 5_000
 _BYTES = 64 << 20
 _NOTES = {
-    MARKERS_ONLY: "no record is left to read; the lag counts only transaction markers and aborted records.",
-    UNKNOWN: "the record has no timestamp, needs Read on its topic, or could not be read within 5 s and 64 MiB.",
+    MARKERS_ONLY: "no record is left for read_committed; the lag counts only transaction markers and aborted records.",
+    UNKNOWN: "the record has no timestamp, needs Read or a leader, or could not be read within 5 s and 64 MiB.",
 }
 
 

@@ -23,7 +23,7 @@ from odradek.cli.terminal.output import is_for_people, note, prefer, rows, say, 
 from odradek.cli.terminal.table import escaped
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
-from odradek.client.groups.ages import Ages, unread_ranges
+from odradek.client.groups.ages import UNKNOWN, Age, Ages, unread_ranges
 from odradek.client.groups.bookkeeping import is_bookkeeping
 from odradek.client.groups.lag import deleted_unread, partitions_of, topics_read, unread
 from odradek.client.groups.offsets import (
@@ -50,6 +50,7 @@ from odradek.network.protocol.messages.offset_delete import (
     OffsetDeleteRequestPartition,
     OffsetDeleteRequestTopic,
 )
+from odradek.reporting.plurals import first_few
 
 _STATES = ["Empty", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "Stable", "Dead"]
 _TYPES = ["classic", "consumer", SHARE]
@@ -361,7 +362,8 @@ def _print_offsets(client: ClusterClient, group: GroupView, reader: Ages) -> Non
     partitions = sorted({*committed, *owners, *partitions_of(client.metadata(sorted(topics)), topics)})
     firsts, ends = list_offsets(client, partitions, EARLIEST), end_offsets(client, partitions)
     read = {each: committed.get(each) for each in partitions if each.topic in topics}
-    ages = reader.of(unread_ranges(read, firsts, ends))
+    ages: dict[TopicPartition, Age] = dict.fromkeys(read.keys() - ends.keys(), UNKNOWN)
+    ages |= reader.of(unread_ranges(read, firsts, ends))
     deleted = {each: deleted_unread(offset, firsts.get(each)) for each, offset in read.items()}
     found: list[list[object]] = []
     for partition in partitions:
@@ -387,6 +389,8 @@ def _print_offsets(client: ClusterClient, group: GroupView, reader: Ages) -> Non
     explain_ages(ages.values())
     if any(deleted.values()):
         note("DELETED: retention or delete-records has removed these offsets before the group had read them.")
+    if ahead := [each for each, offset in read.items() if each in ends and (offset or 0) > ends[each]]:
+        note(f"CURRENT-OFFSET is beyond the end of {first_few(ahead)}, so the group may skip new records; reset it.")
 
 
 def _print_members(group: GroupView, verbose: bool) -> None:

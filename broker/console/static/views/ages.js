@@ -6,7 +6,7 @@ import { state, twoLines } from "../lib/widgets.js";
 
 const WORDS = {
   __proto__: null,
-  "markers-only": ["only markers", "No record is left to read. The lag counts only transaction markers and aborted records."],
+  "markers-only": ["only markers", "No committed record is left to read. The lag counts only transaction markers and aborted records."],
   unknown: ["unknown", "The record has no timestamp, needs Read on its topic, or could not be read within a second and 8 MiB."],
 };
 
