@@ -504,7 +504,7 @@ def a_changed_character_of_the_topic_id_is_corrected(site):
 @script
 def a_repair_waits_for_free_space(site):
     _begin(site)
-    free = SimpleNamespace(f_bavail=100, f_frsize=1)
+    free = SimpleNamespace(f_blocks=1 << 20, f_bavail=100, f_frsize=1)
     site.patch(os, "statvfs", lambda path: free)
     site.flip(2, EVENTS, 0)
     _scrub(site, EVENTS, 2)
@@ -649,7 +649,7 @@ def a_tiered_log_starts_after_first_files_that_were_never_uploaded(site):
 def a_repair_does_not_fill_the_disk_that_removed_files_have_freed(site):
     _begin(site)
     size = site.files(3, EVENTS, "*.log")[0].stat().st_size
-    free = SimpleNamespace(f_bavail=size + 100, f_frsize=1)
+    free = SimpleNamespace(f_blocks=1 << 20, f_bavail=size + 100, f_frsize=1)
     site.patch(os, "statvfs", lambda path: free)
     _remove_first_segments(site, EVENTS, {3: 1}, ".*")
     site.start(3)
