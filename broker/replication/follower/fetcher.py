@@ -35,7 +35,7 @@ from odradek.broker.replication.follower.truncation.alignment import Alignment, 
 from odradek.broker.replication.follower.truncation.copies import CopyComparisons, ReadBatches
 from odradek.broker.replication.follower.truncation.decision import Truncation
 from odradek.broker.replication.follower.truncation.deletions import Deletions
-from odradek.broker.replication.follower.truncation.histories import ReadBatch, needs_comparison
+from odradek.broker.replication.follower.truncation.histories import ReadBatch, is_unproven
 from odradek.broker.replication.follower.truncation.starts import is_questionable
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
@@ -209,7 +209,7 @@ class ReplicaFetcher:
                     continue
                 partition, log = self._followed.partition(tp)
                 latest = None if log is None else log.latest_epoch
-                compares = partition and log and (is_questionable(log) or needs_comparison(partition, log))
+                compares = partition and log and (is_questionable(log) or is_unproven(partition, log))
                 self._states[tp] = PartitionFetchState(
                     initial.topic_id,
                     initial.init_offset,

@@ -17,9 +17,12 @@ def test_a_seed_of_each_story_passes():
     assert simulate(__package__, "0", str(len(STORIES))).startswith("6 of 6 seeds pass")
 
 
-@pytest.mark.parametrize("seed", [34, 51])
-def test_a_failed_seed_passes(seed):
-    assert simulate(__package__, seed).startswith("1 of 1 seeds pass")
+def test_a_failed_seed_passes():
+    assert simulate(__package__, 51).startswith("1 of 1 seeds pass")
+
+
+def test_a_crashed_replica_notices_that_its_leader_has_reused_its_epoch():
+    assert "replicas that stay out: 2" in simulate(__package__, 34)
 
 
 @pytest.mark.long

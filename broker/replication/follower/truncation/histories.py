@@ -28,19 +28,33 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.stored_checks import shows_compaction
 from odradek.network.protocol.errors import ApiError
-from odradek.network.protocol.replica_tags import History
+from odradek.network.protocol.replica_tags import Doubt, History
 
 ReadBatch = Callable[[Partition, int, int], object]
 """The batch that a broker has for an offset of a partition, or None."""
 _LATEST = -1
 
 
-def needs_comparison(partition: Partition, log: PartitionLog) -> bool:
+def is_unproven(partition: Partition, log: PartitionLog) -> bool:
+    """Whether `Histories.compare` has to see the log before it is fetched into."""
+    return _needs_comparison(partition, log) or _may_hide_a_fork(partition, log)
+
+
+def _needs_comparison(partition: Partition, log: PartitionLog) -> bool:
     """Whether the log must be compared with its leader's.
 
     That never happens on a cluster that has had neither a restore nor a directory from elsewhere.
     """
     return partition.replica.state.history is not History.OWN or _precedes_fork(partition, log)
+
+
+def _may_hide_a_fork(partition: Partition, log: PartitionLog) -> bool:
+    """Whether a log that has crashed ends in its leader's epoch.
+
+    After an undeclared restore of ZooKeeper, the leader may have reused that epoch, and only a batch shows it.
+    """
+    state = partition.replica.state
+    return state.doubt is not Doubt.NONE and state.guidance.is_guarded and log.latest_epoch == partition.leader_epoch
 
 
 def _precedes_fork(partition: Partition, log: PartitionLog) -> bool:
@@ -60,10 +74,14 @@ class Histories:
 
     def compare(self, partition: Partition, log: PartitionLog) -> bool:
         """Whether the follower may fetch. If not, it has disputed its leader, or its history says that it stays out."""
+        if partition.replica.state.history is History.OWN and _may_hide_a_fork(partition, log):
+            end = log.log_end_offset
+            if end > log.log_start_offset and self._has_same_batch(partition, log, end - 1) is False:
+                set_history(partition, History.NEWER)
         history, is_decided = partition.replica.state.history, _precedes_fork(partition, log)
         if history is History.FOREIGN or (history is History.AHEAD and not is_decided):
             return False
-        if not needs_comparison(partition, log):
+        if not _needs_comparison(partition, log):
             return True
         own_end = log.log_end_offset
         later = (each.start_offset for each in log.leader_epoch_cache.entries if each.epoch > partition.leader_epoch)
