@@ -33,6 +33,8 @@ from odradek.timer.worker import Worker
 
 ROUND_MS, POSITIONS_MS, DEFINITIONS_MS = 250, 3_000, 30_000
 """The pauses between two rounds of records, two updates of the positions, and at most between two of the rest."""
+_IDLE_AFTER_MS, _IDLE_FACTOR = 5_000, 3.5
+"""After so long without a new record, the rounds are so much rarer. A record is still copied within a second."""
 _PATIENCE_MS = 10_000
 """For how long a partition may be without a leader before its topic is left out of the rounds."""
 _DIGITS = re.compile(r"\d+")
@@ -102,8 +104,10 @@ class Standby:
         surveys = Worker("migrate-surveys", self._survey, clock)
         surveys.start()
         noted_ms, followed = clock.monotonic_ms(), self.plan
+        busy_ms = noted_ms
         try:
             while (plan := self.plan).admitted or plan.refused or not plan.standings:
+                before = self._copied.positions
                 with self._attempt(RECORDS):
                     if plan is not followed:
                         self._change_over(followed, plan)
@@ -114,7 +118,10 @@ class Standby:
                         noted_ms = clock.monotonic_ms()
                 if RECORDS in self._problems:  # what was under way is unknown
                     migration.forget_copier()
-                pause(clock, _RETRY_MS if RECORDS in self._problems else ROUND_MS)
+                if self._copied.positions != before:
+                    busy_ms = clock.monotonic_ms()
+                factor = _IDLE_FACTOR if clock.monotonic_ms() - busy_ms >= _IDLE_AFTER_MS else 1
+                pause(clock, _RETRY_MS if RECORDS in self._problems else round(factor * ROUND_MS))
         finally:
             surveys.stop()
 
