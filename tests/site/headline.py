@@ -31,8 +31,16 @@ def _median_and_worst(page, heading, column):
 
 
 def _durable_writes(page, where):
-    name = f"Median rate of durable writes on {where}, relative to Kafka with `flush.messages=1`"
+    name = f"Median rate of durable writes on {where}, one request in flight, relative to Kafka with `flush.messages=1`"
     return name, *_median_and_worst(page, f"Synced writes on {where}", "Ratio"), "1"
+
+
+def _default_producers(page):
+    kafkas = {"syncing": "Kafka with `flush.messages=1`", "defaults": "Kafka's defaults, which do not sync"}
+    for client in ("Java", "librdkafka"):
+        for column, kafka in kafkas.items():
+            name = f"Median rate of a default {client} producer on three brokers that sync, relative to {kafka}"
+            yield name, *_median_and_worst(page, "Default producers", f"{client}, {column}"), "1"
 
 
 def _throughput(page):
@@ -58,7 +66,7 @@ def _memory(page):
 
 def headline(page):
     durable = (_durable_writes(page, where) for where in ("three brokers", "one broker"))
-    rows = (*durable, _throughput(page), _latency(page), _memory(page))
+    rows = (*_default_producers(page), *durable, _throughput(page), _latency(page), _memory(page))
     head = f"| | Odradek | Its worst case | {_KAFKA} |\n|---|--:|--:|--:|\n"
     return head + "".join(f"| {' | '.join(row)} |\n" for row in rows)
 

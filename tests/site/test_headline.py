@@ -18,14 +18,19 @@ def test_the_latency_is_javas_beside_our_slowest_client():
     assert "| 30 ms (Java) | 40 ms (b) | 50 ms (Java) |" in headline(latency + PUBLISHED)
 
 
-def test_durable_writes_come_first_and_each_rate_stands_beside_its_worst_case():
+def test_default_producers_come_first_and_each_rate_stands_beside_its_worst_case():
     rates = (
         "# Results: matrix\n| | Odradek | Kafka |\n|---|\n| Rate, median of 9 | 0.7 | |\n"
         "| Rate, worst workload | 0.3 (commits) | |\n| Memory under load | 1 MB | 2 MB |\n"
         "# Synced writes on one broker\n| | Ratio |\n|---|\n| Median of 5 | 1.2 |\n| Best | 4 |\n| Worst: a | 0.4 |\n"
         "# Synced writes on three brokers\n| | Ratio |\n|---|\n| Median of 5 | 2.2 |\n| Worst: a | 0.9 |\n"
     )
-    three, one, unsynced = headline(rates + PUBLISHED).splitlines()[2:5]
+    producers = (
+        "# Default producers\n| | Java, syncing | Java, defaults | librdkafka, syncing | librdkafka, defaults |\n"
+        "|---|\n| Median | 8 | 6 | 4 | 2 |\n| Worst | 7 | 5 | 3 | 0.1 |\n"
+    )
+    java, _, _, last, three, one, unsynced = headline(producers + rates + PUBLISHED).splitlines()[2:9]
+    assert (java.endswith("| 8 | 7 | 1 |"), last.endswith("| 2 | 0.1 | 1 |")) == (True, True)
     assert three.endswith("| 2.2 | 0.9 | 1 |")
     assert one.endswith("| 1.2 | 0.4 | 1 |")
     assert unsynced.endswith("| 0.7 | 0.3 | 1 |")
