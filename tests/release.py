@@ -20,7 +20,10 @@ _SIMULATED_MINUTES = "3"
 
 STEPS = {
     # Lost records, and partitions that stay offline.
-    "simulation": "simulation/real/test_missing_logs.py simulation/real/test_lost_data.py::test_drawn_losses",
+    "simulation": (
+        "simulation/real/test_missing_logs.py "
+        "simulation/real/test_lost_data.py::test_drawn_losses_cost_no_acknowledged_record"
+    ),
     "campaign": "campaign/test_campaign.py",
     # Real disks, and the brokers of Apache Kafka.
     "power-cuts": "faults/test_power_loss.py faults/test_broker_kill.py faults/test_disk_full.py",
