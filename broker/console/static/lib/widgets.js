@@ -106,13 +106,18 @@ export class Notices {
 export function filter(life, label, changed, name = "q") {
   const input = h("input", { type: name === "q" ? "search" : "text", autocapitalize: "none", placeholder: label, "aria-label": label, value: current().parameters.get(name) ?? "", autocomplete: "off", spellcheck: "false", "data-filter": "" });
   let timer = 0;
+  function apply() {
+    clearTimeout(timer);
+    timer = 0;
+    setParameters({ [name]: input.value });
+    changed(input.value);
+  }
   life.on(input, "input", () => {
     clearTimeout(timer);
-    timer = setTimeout(() => {
-      setParameters({ [name]: input.value });
-      changed(input.value);
-    }, 60);
+    timer = setTimeout(apply, 60);
   });
+  // Another control may build the view again from the address, which must have the last keystroke by then.
+  document.addEventListener("change", () => timer && apply(), { capture: true, signal: life.signal });
   life.signal.addEventListener("abort", () => clearTimeout(timer));
   return input;
 }
