@@ -35,7 +35,7 @@ def delete_old_segments(log: PartitionLog, *, is_requested: bool = False) -> int
             size, age = config.retention_bytes, config.retention_ms
             deleted += _expire(log, config, partial(over_size, log, size), f"retention.bytes={size}")
             time_of = attrgetter("largest_timestamp") if is_requested else partial(retained_from_ms, config)
-            by_age = partial(older_than, log, age, time_of)
+            by_age = partial(older_than, log, age, partial(_time_after_start, log, time_of))
             deleted += _expire(log, config, by_age, f"retention.ms={age}", may_spare=not is_requested)
         return deleted
 
@@ -119,6 +119,15 @@ def over_size(log: PartitionLog, limit: int) -> Breach:
         return True
 
     return breach
+
+
+def _time_after_start(log: PartitionLog, time_of: Callable[[LogSegment], int], segment: LogSegment) -> int:
+    """`time_of`, unless only the batch that took a copy to its start has a timestamp, which is 0.
+
+    The empty batches after that one would otherwise expire at once, although groups have positions in them.
+    """
+    newest = segment.max_timestamp
+    return segment.modified_ms if newest.timestamp == 0 and newest.offset < log.log_start_offset else time_of(segment)
 
 
 def retained_from_ms(config: LogConfig, segment: LogSegment) -> int:

@@ -24,6 +24,10 @@ def next_offset(site, topic="orders", partition=0):
     return site.cluster.produce(topic, "new", partition=partition)[0].offset
 
 
+def start_of(site, topic):
+    return site.run("get-offsets", "--topic", topic, "--time", "earliest", "--json").json[0]["offset"]
+
+
 @pytest.fixture
 def shop(site):
     """Run 1 has two records and a marker in `orders`, a group at its end, and an empty topic."""
@@ -51,6 +55,19 @@ def test_a_gap_may_be_wider_than_a_batch_can_be(shop, other):
     other.restore("--gap", 10**10)
     assert next_offset(other) == 10**10 + 3
     assert other.values("orders")[2:] == ["new"]
+
+
+def test_retention_does_not_take_a_new_gap_from_under_a_group(site, other):
+    site.fill("orders", "a", "b", config={"retention.ms": 24 * HOUR_MS})
+    site.run("delete-records", "orders:0:2")
+    site.create()
+    other.restore("--gap", 1000)
+    other.fill("canary", config={"retention.ms": 1})
+    for number in range(1, 5):  # each deletion shows a further pass of the broker's retention
+        other.cluster.produce("canary", "x")
+        eventually(lambda number=number: start_of(other, "canary") == number)
+        assert start_of(other, "orders") == 2
+        next_offset(other)
 
 
 def test_a_restore_without_a_gap_may_lack_records_too(shop, other):
