@@ -3,7 +3,7 @@
 from contextlib import closing
 
 import pytest
-from confluent_kafka import KafkaError, KafkaException, Producer
+from confluent_kafka import KafkaException, Producer
 
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import Connection
@@ -51,7 +51,7 @@ def committed(client, topic):
 
 
 @pytest.mark.parametrize("kind", ["odradek", "kafka"])
-def test_librdkafka_cannot_abort_a_transaction_that_the_previous_one_has_kept_from_opening(make_cluster, kind):
+def test_librdkafka_aborts_a_transaction_that_the_previous_one_has_kept_from_opening(make_cluster, kind):
     """The markers of the first wait for a replica, until the record of the second has timed out."""
     cluster = make_cluster([kind] * 2, settings=SETTINGS)
     topic = cluster.create_topic(assignment=[[0, 1]], min_isr=2)
@@ -71,9 +71,7 @@ def test_librdkafka_cannot_abort_a_transaction_that_the_previous_one_has_kept_fr
     assert failed.value.args[0].txn_requires_abort()
     assert states(cluster, ["tx"]) == {"tx": "PrepareCommit"}
     cluster.brokers[1].start()
-    with pytest.raises(KafkaException) as failed:
-        producer.abort_transaction(120)
-    assert (failed.value.args[0].code(), failed.value.args[0].fatal()) == (KafkaError.INVALID_TXN_STATE, True)
+    producer.abort_transaction(120)
     assert values(read_committed(cluster.bootstrap, topic, [0])[0]) == ["first"]
 
 
