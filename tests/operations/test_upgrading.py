@@ -48,7 +48,8 @@ def test_upgrading(tmp_path, commit):
             assert [host.shell(KEPT) for host in hosts] == before
             for host in hosts:
                 assert host.shell("odradek --version") != version
-                host.shell('cd $FILES; for unit in *.service; do cmp "$unit" "/etc/systemd/system/$unit" || exit; done')
+                for unit in ("odradek@", "zookeeper", "zookeeper-backup"):  # the operator installs the others by choice
+                    host.shell(f"cmp $FILES/{unit}.service /etc/systemd/system/{unit}.service")
             cluster.follow(page_text("upgrading.md", "Shortening"))
             for host in hosts:
                 assert last_values(host, "/etc/zookeeper/zoo.cfg") == last_values(host, "$FILES/zoo.cfg") != {}
