@@ -117,7 +117,7 @@ export function filter(life, label, changed, name = "q") {
     timer = setTimeout(apply, 60);
   });
   // Another control may build the view again from the address, which must have the last keystroke by then.
-  document.addEventListener("change", () => timer && apply(), { capture: true, signal: life.signal });
+  life.on(document, "change", () => timer && apply(), { capture: true });
   life.signal.addEventListener("abort", () => clearTimeout(timer));
   return input;
 }
