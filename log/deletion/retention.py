@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from functools import partial
-from operator import attrgetter
 
 from odradek.log.config import LogConfig
 from odradek.log.deletion.cuts import discard_snapshots, sync_start
@@ -34,8 +33,8 @@ def delete_old_segments(log: PartitionLog, *, is_requested: bool = False) -> int
         if is_expiring and log.env.may_expire(log.topic_partition):
             size, age = config.retention_bytes, config.retention_ms
             deleted += _expire(log, config, partial(over_size, log, size), f"retention.bytes={size}")
-            time_of = attrgetter("largest_timestamp") if is_requested else partial(retained_from_ms, config)
-            by_age = partial(older_than, log, age, partial(_time_after_start, log, time_of))
+            time_of = partial(_newest_ms, log) if is_requested else partial(retained_from_ms, log, config)
+            by_age = partial(older_than, log, age, time_of)
             deleted += _expire(log, config, by_age, f"retention.ms={age}", may_spare=not is_requested)
         return deleted
 
@@ -121,18 +120,19 @@ def over_size(log: PartitionLog, limit: int) -> Breach:
     return breach
 
 
-def _time_after_start(log: PartitionLog, time_of: Callable[[LogSegment], int], segment: LogSegment) -> int:
-    """`time_of`, unless only the batch that took a copy to its start has a timestamp, which is 0.
+def _newest_ms(log: PartitionLog, segment: LogSegment) -> int:
+    """The segment's largest timestamp, leaving out the 0 of the batch that took a copy to its start.
 
     The empty batches after that one would otherwise expire at once, although groups have positions in them.
     """
     newest = segment.max_timestamp
-    return segment.modified_ms if newest.timestamp == 0 and newest.offset < log.log_start_offset else time_of(segment)
+    is_undated = newest.timestamp == 0 and newest.offset < log.log_start_offset
+    return segment.modified_ms if is_undated else segment.largest_timestamp
 
 
-def retained_from_ms(config: LogConfig, segment: LogSegment) -> int:
+def retained_from_ms(log: PartitionLog, config: LogConfig, segment: LogSegment) -> int:
     """The time from which `retention.ms` counts. Raises `OSError`."""
-    timestamp = segment.largest_timestamp
+    timestamp = _newest_ms(log, segment)
     if config.retains_from_arrival:
         with suppress(FileNotFoundError):  # removed by hand, which says nothing about the disk
             return max(timestamp, segment.modified_ms)

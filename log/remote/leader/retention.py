@@ -176,7 +176,7 @@ def _local_spans(log: PartitionLog, start: int) -> Iterator[Span]:
     """Under the log's lock: the closed local segments from offset `start` on. Raises `OSError`."""
     for segment, following in pairwise(log.segments):
         if following.base_offset > start:
-            yield Span(following.base_offset, _size_from(segment, start), retained_from_ms(log.config, segment))
+            yield Span(following.base_offset, _size_from(segment, start), retained_from_ms(log, log.config, segment))
 
 
 def _size_from(segment: LogSegment, offset: int) -> int:

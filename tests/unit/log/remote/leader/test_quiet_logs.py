@@ -2,6 +2,8 @@
 
 import pytest
 
+from odradek.log.partition.follower_appends import append_unflushed
+from odradek.log.records.stored_checks import gap_batch
 from odradek.log.remote.leader.local_segments import roll_if_due, upload_lag_ms
 from tests.unit.log.harness import append
 from tests.unit.log.remote.replicas import values
@@ -74,3 +76,19 @@ def test_an_idle_leader_makes_a_request_a_day(leader):
             leader.upload()
         counts.append(len(leader.store.requests))
     assert counts == [7, 1, 1]
+
+
+@pytest.mark.parametrize("is_uploaded", [False, True])
+def test_the_gap_of_an_empty_copy_ages_from_when_it_was_written(leader, is_uploaded):
+    log, clock = leader.log, leader.harness.clock
+    for gap in (gap_batch(0, 2, max_timestamp=0), gap_batch(2, 1002)):
+        append_unflushed(log, gap)
+    log.active_segment.set_modified(clock.wall_ms())
+    leader.roll()
+    log.maybe_increment_log_start_offset(2, "DeleteRecords")
+    leader.configure(retention_ms=HOUR_MS, retains_from_arrival=False)
+    if is_uploaded:
+        assert leader.upload().trim() == 1002
+    assert leader.expire() == 2
+    clock.advance(HOUR_MS + 1)
+    assert leader.expire() == 1002
