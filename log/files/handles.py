@@ -128,6 +128,13 @@ def unlink_if_exists(path: str) -> bool:
     return True
 
 
+def unlink_all_but(directory: str, kept: str) -> None:
+    """Remove all files of a directory except the one named `kept`."""
+    for name in file_names(directory):
+        if name != kept:
+            unlink_if_exists(os.path.join(directory, name))
+
+
 def rename_if_exists(source: str, target: str) -> bool:
     """Rename `source` over `target`; False if there is no `source`."""
     try:

@@ -13,7 +13,9 @@ from typing import Final, NamedTuple
 
 from odradek.log.directory.log_dir import LogDir
 from odradek.log.errors import StorageError
+from odradek.log.files.handles import unlink_all_but
 from odradek.log.files.names import DirectoryKind, parse_dir_name
+from odradek.log.journal.link import LINK_FILE
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.recovery.journal_replay import Replay
 from odradek.log.recovery.loader import LoadOptions
@@ -54,6 +56,8 @@ class WaitingLogs:
         One that has been changed or removed meanwhile goes on waiting, since only a start records a loss.
         """
         tp, kind = parse_dir_name(os.path.basename(directory))
+        if kind is DirectoryKind.DELETE:
+            return self._open_deleted(directory, options)
         if kind is not DirectoryKind.CURRENT:
             return self._open_log(directory, options)
         free = 0
@@ -70,6 +74,19 @@ class WaitingLogs:
         again = replace(options, clean=False, on_progress=None)  # it may be half recovered
         self._attempts[tp] = _Attempt(directory, again, free)
         self._log_dir.waiting.add(tp)
+        return None
+
+    def _open_deleted(self, directory: str, options: LoadOptions) -> PartitionLog | None:
+        """Open a log that is to be deleted. Without room for that, free its files and leave the rest to the next start.
+
+        Its link stays, since a kept journal may have its records.
+        """
+        try:
+            return self._open_log(directory, options)
+        except (OSError, StorageError) as error:
+            if not (is_lack_of_room(error) and self._log_dir.is_online):
+                raise
+        unlink_all_but(directory, LINK_FILE)
         return None
 
     def _report_change(self, directory: str) -> None:

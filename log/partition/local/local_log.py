@@ -16,7 +16,7 @@ from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.directory.watch import DiskWatch
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError, OffsetOutOfRangeError
 from odradek.log.files.checkpoint import fsync_directory
-from odradek.log.files.handles import file_names, unlink_if_exists
+from odradek.log.files.handles import unlink_all_but
 from odradek.log.files.names import DELETED_SUFFIX
 from odradek.log.files.open_file_bound import DEFAULT_OPEN_FILES, OpenFileBound
 from odradek.log.files.seals import unseal
@@ -575,9 +575,7 @@ class LocalLog:
     def delete_all_but(self, kept: str) -> None:
         """Remove all files of a deleted log except one. The next start finds the directory, and deletes it again."""
         self.close_handles()
-        for name in file_names(self.directory):
-            if name != kept:
-                unlink_if_exists(os.path.join(self.directory, name))
+        unlink_all_but(self.directory, kept)
 
     def close(self) -> None:
         for segment in self.segments:

@@ -190,3 +190,26 @@ def test_a_log_that_did_not_fit_is_still_reported_after_a_restart_of_a_kept_jour
         Machine(tmp_path).kill()
     Machine(tmp_path)
     assert f"Acknowledged records may be missing from 1 log ({A1})" in caplog.text
+
+
+def test_a_deleted_log_that_has_no_room_to_be_opened_gives_up_its_files(tmp_path):
+    machine = Machine(tmp_path)
+    write(machine, A0, *VALUES)
+    write(machine, A1, *VALUES)
+    machine.manager.async_delete(A0)
+    machine.kill()
+    [deleted] = (tmp_path / "a").glob("*-delete")
+    (deleted / LEADER_EPOCH_CHECKPOINT).unlink()
+
+    def without_inodes(really, path, flags, *others, **named):
+        if flags & os.O_CREAT and Path(path).parent == deleted and not os.path.exists(path):
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+        return really(path, flags, *others, **named)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(os, "open", partial(without_inodes, os.open))
+        machine = Machine(tmp_path)
+    assert (machine.failed, values(machine, A1), list(deleted.glob("*.log"))) == ([], VALUES, [])
+    machine.kill()
+    Machine(tmp_path).tick(10)
+    assert not deleted.exists()
