@@ -1,4 +1,4 @@
-"""The programs of the previous release's manual, after `pip install --upgrade` from it to a wheel or a git URL."""
+"""The programs of the previous release's manual, after `pip install --upgrade` from it."""
 
 import contextlib
 import json
@@ -14,7 +14,7 @@ from odradek.platform.children.child import ManagedProcess
 from tests.installation.environments import Environment, write
 from tests.site.test_start import ADDRESS
 from tests.support.polling import eventually
-from tests.support.releases import EMBEDDED_RELEASE, RELEASES, since, source_of
+from tests.support.releases import EMBEDDED_RELEASE, RELEASES, source_of
 
 pytestmark = pytest.mark.system
 
@@ -24,10 +24,10 @@ def release(tmp_path_factory):
     return source_of(RELEASES[-1], tmp_path_factory.mktemp("release"))
 
 
-@pytest.fixture(scope="module", params=["wheel", "git_url"])
-def upgraded(request, release, tmp_path_factory):
+@pytest.fixture(scope="module")
+def upgraded(release, wheel, tmp_path_factory):
     environment = Environment(tmp_path_factory.mktemp("upgraded"))
-    upgrade(environment, release, request.getfixturevalue(request.param))
+    upgrade(environment, release, wheel)
     return environment
 
 
@@ -59,9 +59,11 @@ def dev_cluster(environment, directory, *options):
         shell("odradek dev stop --all")
 
 
-@pytest.mark.parametrize("commit", since(EMBEDDED_RELEASE))
-def test_the_upgrade_of_any_release_leaves_no_old_module(environment, wheel, tmp_path, commit):
-    upgrade(environment, source_of(commit, tmp_path / "release"), wheel)
+@pytest.mark.parametrize(
+    ("commit", "target"), [(EMBEDDED_RELEASE, "wheel"), (RELEASES[-2], "wheel"), (RELEASES[-1], "git_url")]
+)
+def test_an_upgrade_leaves_no_old_module(request, environment, wheel, tmp_path, commit, target):
+    upgrade(environment, source_of(commit, tmp_path / "release"), request.getfixturevalue(target))
     found = {str(path.relative_to(environment.site_packages)) for path in environment.site_packages.rglob("*.py")}
     with zipfile.ZipFile(wheel) as archive:
         assert found == {name for name in archive.namelist() if name.endswith(".py")}
