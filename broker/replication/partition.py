@@ -21,7 +21,7 @@ from odradek.broker.replication.replica.machine import Replica
 from odradek.broker.replication.replica.start import prepare_start_to_follow, take_over_start
 from odradek.broker.replication.replica.state import StoreWait
 from odradek.broker.replication.replica.syncs import LeaderSyncs
-from odradek.controller.elections.quorum import machines_of, settled_min_isr, spanned, spare
+from odradek.controller.elections.quorum import machines_of, settled_min_isr, spanned, spare, suffice
 from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.deletion.cuts import keep_gap, start_after_remote
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
@@ -145,7 +145,7 @@ class Partition(LeaderSyncs):
         min_isr = log.local.config.min_insync_replicas or self.default_min_isr
         if self.replica.state.machines is None and min_isr <= len(members):
             return True
-        return self.spare_replicas(log, members) >= 0
+        return suffice(members, self.min_isr(log), len(self.remote_replicas) + 1, self.replica.state.machines)
 
     def spare_replicas(self, log: PartitionLog, members: Collection[int]) -> int:
         """Returns how many more `members` there are than a leader needs to commit."""

@@ -16,7 +16,7 @@ from odradek.controller.elections.quorum import (
     machines_of,
     settled_machines,
     settled_min_isr,
-    spare,
+    suffice,
 )
 from odradek.controller.zk.znodes.payloads import NO_LEADER, Eligibility, PartitionState, ReplicaAssignment
 from odradek.controller.zk.znodes.registrations import LogEnd, Registration
@@ -183,7 +183,7 @@ class Ballots:
 
     def can_commit(self, partition: TopicPartition, isr: Collection[int]) -> bool:
         assignment = self._cluster.assignment(partition)
-        return spare(isr, self.min_isr(partition), len(assignment.replicas), self.machines(assignment)) >= 0
+        return suffice(isr, self.min_isr(partition), len(assignment.replicas), self.machines(assignment))
 
     def min_isr(self, partition: TopicPartition) -> int:
         """Return a partition's effective `min.insync.replicas`, which is a guess until a broker has reported it.

@@ -29,7 +29,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
-from odradek.controller.elections.quorum import Machines, spanned, spare
+from odradek.controller.elections.quorum import Machines, spanned, suffice
 from odradek.controller.zk.znodes.payloads import NO_LEADER, Eligibility, PartitionState
 from odradek.controller.zk.znodes.registrations import LogEnd
 from odradek.network.protocol.replica_tags import Doubt, History, Report
@@ -65,7 +65,7 @@ def with_eligibility(
     """`after` with the replicas that stay eligible: all candidates, unless the leader can commit without them."""
     known = before.eligibility
     unclean_epoch = max(known.unclean_epoch, after.eligibility.unclean_epoch)
-    can_commit = after.leader != NO_LEADER and spare(after.isr, min_isr, len(replicas), machines) >= 0
+    can_commit = after.leader != NO_LEADER and suffice(after.isr, min_isr, len(replicas), machines)
     eligible: tuple[int, ...] = ()
     if not can_commit and unclean_epoch == known.unclean_epoch and not known.is_restored:
         eligible = tuple(each for each in candidates_of(before, replicas) if each not in after.isr)

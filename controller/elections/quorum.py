@@ -61,6 +61,15 @@ def spanned(members: Iterable[int], machines: Machines | None) -> int:
     return len({machine_of.get(each, each) for each in members})
 
 
+def suffice(members: Collection[int], min_isr: int, assigned: int, machines: Machines | None) -> bool:
+    """Whether a partition with `assigned` replicas can commit with these `members` alone.
+
+    A replica on a full, slow or stalled disk steps back only if the other members of its ISR suffice. Each caller
+    passes those that its kind of trouble has not reached.
+    """
+    return spare(members, min_isr, assigned, machines) >= 0
+
+
 def spare(members: Collection[int], min_isr: int, assigned: int, machines: Machines | None) -> int:
     """Returns how many of `members` can leave before they are too few. It is negative if they are too few already."""
     brokers = len(members) - min(min_isr, assigned)

@@ -167,9 +167,14 @@ def _take_stalls(core: ControllerCore, broker: int, stalled: Collection[TopicPar
         state = context.leadership.get(partition)
         if state is None or broker not in state.isr or context.is_queued_for_deletion(partition.topic):
             continue
-        others = responsive(partition, state)
-        if others and (state.leader == broker or ballots.can_commit(partition, others)):
-            (led if state.leader == broker else followed).append(partition)
+        if not (others := responsive(partition, state)):
+            continue
+        if state.leader == broker:
+            # The others need not suffice. A stalled leader serves nothing, whereas a successor below
+            # `min.insync.replicas` still serves reads and writes with `acks=1`, and has every committed record.
+            led.append(partition)
+        elif ballots.can_commit(partition, others):
+            followed.append(partition)
     if led or followed:
         names = [str(each) for each in (*led, *followed)]
         logger.warning("Removing replica %d from the ISR of %s: its log directory is stalled", broker, names)

@@ -32,7 +32,6 @@ from odradek.broker.replication.leader.isr_changes import maybe_shrink_isr
 from odradek.broker.replication.leader_appender import DiskFullError, LeaderAppender
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
-from odradek.controller.elections.quorum import spare
 from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.directory.space import Claim
 from odradek.log.partition.leader_appends import Run, is_stored
@@ -225,7 +224,7 @@ class FullDisks:
     def _refusal(self, partition: Partition, log: PartitionLog) -> DiskFullError | None:
         if not has_room(log) and not self._must_write_on(partition, log):
             return DiskFullError(partition.environment.broker_id, log.parent_dir)
-        if partition in self._with_notices and not _suffice(partition, log, _others(partition, log)):
+        if partition in self._with_notices and not partition.suffice(log, _others(partition, log)):
             for follower in _live_followers(partition):
                 if directory := follower.full_directory:
                     return DiskFullError(follower.broker_id, directory)
@@ -238,7 +237,7 @@ class FullDisks:
         """
         can_hand_over = self._reporter.is_heard and not self._is_mixed(partition)
         others = _others(partition, log) - {partition.environment.broker_id}
-        return not can_hand_over and _suffice(partition, log, others)
+        return not can_hand_over and partition.suffice(log, others)
 
     def shortage(self, partition: Partition, earlier_bytes: int, size: int) -> DiskFullError | None:
         """Why `size` more bytes would not fit, if they would not. See `Guard`."""
@@ -251,7 +250,7 @@ class FullDisks:
         if not fits and not self._must_write_on(partition, log):
             return DiskFullError(partition.environment.broker_id, log.parent_dir)
         overtaxed = self._backlog.overtaxed(total) if partition.remote_replicas else {}
-        if overtaxed and not _suffice(partition, log, _others(partition, log).difference(overtaxed)):
+        if overtaxed and not partition.suffice(log, _others(partition, log).difference(overtaxed)):
             for broker in (each.broker_id for each in _live_followers(partition)):
                 if broker in overtaxed and broker in partition.isr_state.isr:
                     return DiskFullError(broker, overtaxed[broker], "too full for more records than it has yet to copy")
@@ -375,15 +374,10 @@ def _others(partition: Partition, log: PartitionLog, *, from_offset: int = -1) -
     return {partition.environment.broker_id, *followers} if has_room(log) else followers
 
 
-def _suffice(partition: Partition, log: PartitionLog, members: set[int]) -> bool:
-    min_isr, machines = partition.min_isr(log), partition.replica.state.machines
-    return spare(members, min_isr, len(partition.assignment), machines) >= 0
-
-
 def _can_spare(partition: Partition, log: PartitionLog, broker: int) -> bool:
     """Whether the partition can commit without this follower, although others may be full too."""
     staying = {each.broker_id for each in _live_followers(partition) if not each.is_paused} - {broker}
-    return _suffice(partition, log, {partition.environment.broker_id, *staying.intersection(partition.isr_state.isr)})
+    return partition.suffice(log, {partition.environment.broker_id, *staying.intersection(partition.isr_state.isr)})
 
 
 def _duty_of(partition: Partition, log: PartitionLog, broker: int, full: FullReplica, *, is_first_notice: bool) -> Duty:
@@ -393,13 +387,13 @@ def _duty_of(partition: Partition, log: PartitionLog, broker: int, full: FullRep
     """
     is_member = broker in partition.isr_state.maximal
     others = _others(partition, log, from_offset=0 if is_member else -1)
-    if _suffice(partition, log, others):
+    if partition.suffice(log, others):
         return Duty.PAUSE
     if is_member:
         if not full.can_copy and _can_spare(partition, log, broker):
             return Duty.PAUSE
         # A full leader has the records too. If the others suffice with it, needier partitions get the reserve first.
-        can_wait = is_first_notice and others and _suffice(partition, log, {partition.environment.broker_id, *others})
+        can_wait = is_first_notice and others and partition.suffice(log, {partition.environment.broker_id, *others})
         return Duty.ASK_AGAIN if can_wait else Duty.COPY
     if partition.is_under_min_isr:
         return Duty.COPY if full.can_copy else Duty.PAUSE
@@ -415,6 +409,6 @@ def _handover(full: set[tuple[str, bool]], partition: Partition) -> Handover | N
     if log is None or (log.parent_dir, topic in INTERNAL_TOPICS) not in full:
         return None
     successors = _others(partition, log, from_offset=log.log_end_offset)
-    if partition.environment.broker_id in successors or not _suffice(partition, log, successors):
+    if partition.environment.broker_id in successors or not partition.suffice(log, successors):
         return None
     return Handover(topic=topic, partition=number, leader_epoch=epoch, successors=sorted(successors))

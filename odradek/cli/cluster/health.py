@@ -24,7 +24,7 @@ from odradek.client.errors import CommandError
 from odradek.client.offsets import DEBUGGING_REPLICA, LATEST, ask_broker
 from odradek.client.placement.machines import Machines, ask_machines
 from odradek.client.placement.replicas import Ongoing, ongoing
-from odradek.controller.elections.quorum import default_min_isr, machines_of, settled_min_isr, spare
+from odradek.controller.elections.quorum import default_min_isr, machines_of, settled_min_isr, suffice
 from odradek.log.config import BY_MACHINES
 from odradek.log.segments.salvage import committed_in
 from odradek.log.topic_partition import TopicPartition
@@ -208,7 +208,7 @@ class Picture:
             if min_isr == BY_MACHINES:
                 min_isr = default_min_isr(len({self.machines.of(it) for it in each.replicas if it not in adding}))
             min_isr = settled_min_isr(min_isr, each.replicas, adding)
-            if spare(each.isr, min_isr, len(each.replicas), machines_of(each.replicas, adding, machine_of)) < 0:
+            if not suffice(each.isr, min_isr, len(each.replicas), machines_of(each.replicas, adding, machine_of)):
                 found.append(tp)
         return found
 
