@@ -11,11 +11,12 @@ from typing import Any
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.transactions import lasting
 from odradek.broker.console.question import Question
-from odradek.broker.console.reading import ask_each, offsets
+from odradek.broker.console.reading import BROKER_TIMEOUT_MS, offsets
 from odradek.client.errors import CommandError
 from odradek.client.groups.ages import Ages, unread_ranges
 from odradek.client.groups.bookkeeping import is_bookkeeping
 from odradek.client.groups.lag import deleted_unread, partitions_of, topics_read, unread
+from odradek.client.groups.listing import ErrorResponse, list_groups
 from odradek.client.groups.offsets import committed_offsets
 from odradek.client.groups.share_offsets import GroupProgress, Progress, progress_of, total_lag, unfinished_ranges
 from odradek.client.groups.view import GroupView, view
@@ -24,9 +25,9 @@ from odradek.client.offsets import EARLIEST, LATEST
 from odradek.controller.topic_names import OFFSETS_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.client.group_offsets import fetch_offsets
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed
 
 LAGS_AT_ONCE = 40
@@ -37,13 +38,21 @@ _AGES_MS, _AGES_BYTES = 1_000, 8 << 20
 
 def groups(client: ClusterClient, _question: Question) -> Any:
     """A row for each group: id, type (classic, consumer or share), state, coordinator."""
-    answers, silent = ask_each(client, client.brokers(), ListGroupsRequest())
-    found = {
-        each.group_id: [each.group_id, each.group_type or "classic", each.group_state, broker_id]
-        for broker_id, answer in answers.items()
-        for each in answer.groups
-    }
-    return {"groups": [row for _, row in sorted(found.items())], "silent": silent}
+    caught = ConnectionFailed, ApiError, UnsupportedVersion
+    listing = list_groups(client, timeout_ms=BROKER_TIMEOUT_MS, caught=caught)
+    silent: dict[int, str] = {}
+    for broker_id, failure in listing.failures.items():
+        if isinstance(failure, AuthenticationFailed):
+            raise failure
+        if not isinstance(failure, ErrorResponse):
+            silent[broker_id] = str(failure)
+        elif failure.code is not ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
+            silent[broker_id] = failure.code.name
+    rows = [
+        [name, each.group_type or "classic", each.group_state, listing.coordinators[name]]
+        for name, each in sorted(listing.groups.items())
+    ]
+    return {"groups": rows, "silent": silent}
 
 
 def lags(client: ClusterClient, question: Question) -> Any:

@@ -26,6 +26,7 @@ from odradek.client.errors import CommandError
 from odradek.client.groups.ages import UNKNOWN, Age, Ages, unread_ranges
 from odradek.client.groups.bookkeeping import is_bookkeeping
 from odradek.client.groups.lag import deleted_unread, partitions_of, topics_read, unread
+from odradek.client.groups.listing import ErrorResponse, list_groups
 from odradek.client.groups.offsets import (
     Target,
     as_partitions,
@@ -44,7 +45,6 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
-from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from odradek.network.protocol.messages.offset_delete import (
     OffsetDeleteRequest,
     OffsetDeleteRequestPartition,
@@ -345,13 +345,12 @@ def _commit(client: ClusterClient, group: str, offsets: dict[TopicPartition, int
 
 
 def _list(client: ClusterClient, states: tuple[str, ...]) -> list[Any]:
-    groups: dict[str, Any] = {}
-    for broker_id in sorted(client.brokers()):
-        answer = client.call_broker(broker_id, ListGroupsRequest(states_filter=list(states)))
-        if answer.error_code not in (0, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS):
-            raise CommandError(f"broker {broker_id}: {describe(answer.error_code, None)}")
-        groups.update((group.group_id, group) for group in answer.groups)
-    return [groups[name] for name in sorted(groups)]
+    """List the groups by name. It fails unless every broker responds, though one may still be loading its groups."""
+    listing = list_groups(client, states, caught=())
+    for broker_id, failure in listing.failures.items():
+        if isinstance(failure, ErrorResponse) and failure.code is not ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
+            raise CommandError(f"broker {broker_id}: {describe(failure.code, None)}")
+    return [listing.groups[name] for name in sorted(listing.groups)]
 
 
 def _print_offsets(client: ClusterClient, group: GroupView, reader: Ages) -> None:

@@ -13,12 +13,16 @@ from odradek.network.protocol.messages.list_client_metrics_resources import List
 from odradek.network.protocol.messages.list_groups import ListedGroup, ListGroupsRequest
 
 
+class ErrorResponse(ApiError):
+    """The failure of a broker that has responded, but with an error code."""
+
+
 class Listing(NamedTuple):
     """The groups by their names, the broker that has listed each, and why other brokers may have more."""
 
     groups: dict[str, ListedGroup]
     coordinators: dict[str, int]
-    failures: dict[int, ApiError | OSError]
+    failures: dict[int, Exception]
 
     def complete(self, tolerated: Collection[ErrorCode] = ()) -> dict[str, ListedGroup]:
         """Return the groups, or raise the first failure that has none of these codes."""
@@ -28,17 +32,25 @@ class Listing(NamedTuple):
         return self.groups
 
 
-def list_groups(client: ClusterClient, states: Iterable[str] = (), timeout_ms: int | None = None) -> Listing:
-    """Ask each live broker for its groups, or for those in these states. Raises OSError if no broker is known."""
+def list_groups(
+    client: ClusterClient,
+    states: Iterable[str] = (),
+    timeout_ms: int | None = None,
+    caught: tuple[type[Exception], ...] = (ApiError, OSError),
+) -> Listing:
+    """Ask each live broker for its groups, or for those in these states. Raises OSError if no broker is known.
+
+    An exception of a call counts as that broker's failure if its class is among `caught`, and is raised otherwise.
+    """
     found, request = Listing({}, {}, {}), ListGroupsRequest(states_filter=list(states))
     for broker in sorted(client.brokers()):
         try:
             answer = client.call_broker(broker, request, timeout_ms)
-        except (ApiError, OSError) as error:
+        except caught as error:
             found.failures[broker] = error
             continue
         if answer.error_code:
-            found.failures[broker] = ApiError(
+            found.failures[broker] = ErrorResponse(
                 ErrorCode.of(answer.error_code), f"broker {broker} cannot list its groups"
             )
         for each in answer.groups:
