@@ -239,7 +239,9 @@ import sys
 
 def test_nothing():
     ours = [name for name in sys.modules if name.split(".")[0] in ("odradek", "kazoo", "network")]
-    modules = "dev dev.unmocked platform platform.compiled pytest_plugin pytest_plugin.member_reports".split()
+    modules = "dev dev.unmocked platform platform.compiled pytest_plugin".split()
+    parts = "faults fixtures log_reports markers member_reports options".split()
+    modules += [f"pytest_plugin.{each}" for each in parts]
     modules += ["timer", "timer.clock"]
     assert sorted(ours) == ["odradek", *(f"odradek.{each}" for each in modules)]
 """

@@ -108,7 +108,7 @@ from odradek import Cluster, ClusterError
 
 ## Fixtures of the pytest plugin
 
-{_fixtures(pytest_plugin)}
+{_fixtures(pytest_plugin.fixtures)}
 
 ## `odradek.pytest_plugin.inject`
 
