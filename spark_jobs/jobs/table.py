@@ -60,7 +60,8 @@ def checkpoint_name(kind: str) -> str:
 
 def open_table(kind: str, path: str, identifier: str | None, spark: Any) -> Table:
     """The table, which need not exist yet. Raises click.ClickException if the session lacks the format."""
-    from odradek.spark_jobs.tables.formats.table import DeltaTable, IcebergTable
+    from odradek.spark_jobs.tables.formats.delta_table import DeltaTable
+    from odradek.spark_jobs.tables.formats.iceberg_table import IcebergTable
 
     return DeltaTable(spark, path) if kind == DELTA else IcebergTable(spark, path, identifier)
 

@@ -9,8 +9,10 @@ from typing import Any, NamedTuple
 from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import is_connect
+from odradek.spark_jobs.tables.formats.delta_table import DeltaTable
 from odradek.spark_jobs.tables.formats.head import Head, delta_head
-from odradek.spark_jobs.tables.formats.table import DeltaTable, IcebergTable, Table
+from odradek.spark_jobs.tables.formats.iceberg_table import IcebergTable
+from odradek.spark_jobs.tables.formats.table import Table
 from odradek.spark_jobs.tables.jars.selection import DELTA
 from odradek.spark_jobs.tables.progress import NOWHERE, Note, is_ahead
 

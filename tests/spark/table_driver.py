@@ -171,7 +171,8 @@ MOMENTS = ("decoded", "lettered", "committing")
 @contextlib.contextmanager
 def _interrupting(moment, other):
     """The moment "committing" is after the job's last look at the table, and "lettering" after that at its letters."""
-    from odradek.spark_jobs.tables.formats.table import DeltaTable, IcebergTable
+    from odradek.spark_jobs.tables.formats.delta_table import DeltaTable
+    from odradek.spark_jobs.tables.formats.iceberg_table import IcebergTable
     from odradek.spark_jobs.tables.writing import dead_letters, writer
 
     waiting = [other]

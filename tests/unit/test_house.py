@@ -120,7 +120,8 @@ SOURCES = {
     "spark_jobs/connector/writing/sink.py": 1,  # an executor's task
     "spark_jobs/driver/checkpoint.py": 1,  # the id of a query
     "spark_jobs/tables/keys/memory.py": 1,  # the names of parts
-    "spark_jobs/tables/formats/table.py": 2,  # tell apart the attempts and the notes of two runs
+    "spark_jobs/tables/formats/table.py": 1,  # tells apart the attempts of two runs
+    "spark_jobs/tables/formats/delta_table.py": 1,  # the same for their notes
     # A sequence of its own, so that a sample disturbs nobody's draws.
     "broker/monitoring/metrics.py": 1,
 }

@@ -8,8 +8,9 @@ from dataclasses import dataclass, field
 
 import click
 
+from odradek.spark_jobs.tables.formats.iceberg_table import STAGING
 from odradek.spark_jobs.tables.formats.partitioning import Part, parse_levels
-from odradek.spark_jobs.tables.formats.table import STAGING, Table
+from odradek.spark_jobs.tables.formats.table import Table
 from odradek.spark_jobs.tables.jars.selection import DELTA
 
 _DELTA_RETENTION, _ICEBERG_RETENTION = "delta.deletedFileRetentionDuration", "history.expire.max-snapshot-age-ms"

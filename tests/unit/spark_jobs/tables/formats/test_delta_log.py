@@ -8,7 +8,7 @@ import pytest
 
 from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.tables import views
-from odradek.spark_jobs.tables.formats import table as table_module
+from odradek.spark_jobs.tables.formats import delta_table
 from odradek.spark_jobs.tables.formats.delta_log import UnreadLogError, latest_commits
 from odradek.spark_jobs.tables.formats.head import Head, delta_head, marker
 from odradek.spark_jobs.tables.progress import Note
@@ -77,11 +77,11 @@ def test_what_is_left_to_delta_lake(log):
 def opened(monkeypatch, log, note, reached=None):
     """The view of a table with this log. Delta Lake itself would say that its version is 99."""
     log.uri = "table"
-    monkeypatch.setattr(table_module, "require_delta", lambda _: None)
-    monkeypatch.setattr(table_module, "Files", lambda *_: log)
-    monkeypatch.setattr(table_module.DeltaTable, "note", lambda _: note)
-    monkeypatch.setattr(table_module.DeltaTable, "head", lambda _: Head(99))
-    monkeypatch.setattr(table_module.DeltaTable, "read_at", lambda *_: None)
+    monkeypatch.setattr(delta_table, "require_delta", lambda _: None)
+    monkeypatch.setattr(delta_table, "Files", lambda *_: log)
+    monkeypatch.setattr(delta_table.DeltaTable, "note", lambda _: note)
+    monkeypatch.setattr(delta_table.DeltaTable, "head", lambda _: Head(99))
+    monkeypatch.setattr(delta_table.DeltaTable, "read_at", lambda *_: None)
     return views.open_view("delta", log.uri, None, None, SimpleNamespace(reached=reached))
 
 
