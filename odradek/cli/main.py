@@ -57,7 +57,7 @@ _JOBS = {
     "Inspect and repair storage": {
         "backup": ("odradek.cli.copying.backup", "Back up a cluster, and restore it with the same offsets."),
         "log-dirs": ("odradek.cli.replicas.log_dirs", "Show log directories, their replicas and their disks."),
-        "log": ("odradek.cli.log", "Dump and verify log files, and deal with damage."),
+        "log": ("odradek.cli.log.command", "Dump and verify log files, and deal with damage."),
         "remote": ("odradek.cli.remote.command", "Verify and repair the store of tiered topics, and restore from it."),
     },
     "Set up the command line": {

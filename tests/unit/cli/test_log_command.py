@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from odradek.cli.log import command
-from odradek.cli.log_decoders import offsets_decoder, share_state_decoder, transaction_log_decoder
+from odradek.cli.log.command import command
+from odradek.cli.log.decoders import offsets_decoder, share_state_decoder, transaction_log_decoder
 from odradek.client.errors import CommandError
 from odradek.log.records.record import Record
 from odradek.log.tools.dump import DumpOptions, RecordDecoder, dump_file, format_item

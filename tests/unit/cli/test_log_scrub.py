@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.cli import log as subject
+from odradek.cli.log import damage as subject
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata, TopicMetadata
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import (

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from odradek.cli.log import command
+from odradek.cli.log.command import command
 from odradek.log.journal import opening
 from odradek.log.journal.layout import BLOCK, HEADS_BYTES, JOURNAL_FILE, read_journal
 from odradek.log.journal.link import LINK_FILE
