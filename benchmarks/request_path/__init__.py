@@ -63,10 +63,9 @@ from odradek.network.protocol.messages.create_topics import CreatableTopic, Crea
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.network.server.connections.connection_info import ConnectionInfo
+from odradek.network.server.connections.traffic import Traffic
 from odradek.network.server.connections.transport import PlaintextTransport
-from odradek.network.server.reactor.connection_table import ConnectionTable
-from odradek.network.server.reactor.request_reader import RequestReader
-from odradek.network.server.reactor.response_writer import ResponseWriter
+from odradek.network.server.reactor.parts import Parts
 from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.requests.metrics import RequestMetrics
 from odradek.network.server.requests.request import ServerConnection
@@ -124,24 +123,26 @@ class DrivenConnection:
         self._loop = Loop()
         self._metrics = RequestMetrics(broker.metrics)
         uncounted: Any = SimpleNamespace(release=self._loop.ignore)
-        table = ConnectionTable(cast(Any, self._loop), "PLAINTEXT", uncounted, CLOCK, -1, -1)
-        writer = self.writer = ResponseWriter(table, self._metrics, cast(Any, _ColdReads()), CLOCK, lambda: None)
-        writer.thread_id = threading.get_ident()
         dispatcher = Dispatcher(broker.context, handlers_for(broker.config, has_kafka4=broker.context.has_kafka4()))
-        self._reader = RequestReader(
-            table,
-            writer,
+        parts = Parts(
+            cast(Any, self._loop),
+            "PLAINTEXT",
             broker.socket_server.request_channel,
             dispatcher.handle,
             inline=inline or dispatcher.inline_rule(),
+            quotas=uncounted,
             memory_pool=None,
+            request_metrics=self._metrics,
+            cold_reads=cast(Any, _ColdReads()),
+            traffic=Traffic(CLOCK),
             clock=CLOCK,
+            wake=lambda: None,
             max_request_bytes=100 << 20,
+            max_idle_ms=-1,
+            max_login_ms=-1,
         )
-        table.on_readable, table.on_writable = self._reader.on_readable, writer.on_writable
-        table.on_closed = writer.forget
-        writer.resume, writer.dispatch = self._reader.resume, self._reader.dispatch
-        self._table = table
+        self._table, self.writer, self._reader = parts.table, parts.writer, parts.reader
+        self.writer.thread_id = threading.get_ident()
         self.broker = broker
         for directory in broker.replica_manager.disks.directories:
             directory.readers.add(threading.get_ident())  # so that a read of old records is in the figure

@@ -80,7 +80,7 @@ THREADS = {
     "network/client/any_broker.py": 1,  # a silent broker must not keep the blocking client from asking another
     "network/server/reactor/acceptor.py": 1,
     "network/server/requests/handler_pool.py": 1,
-    "network/server/reactor/processor.py": 1,
+    "network/server/reactor/loop_thread.py": 1,
     "network/server/socket_server.py": 1,
     "broker/monitoring/http/server.py": 1,
     "log/recovery/log_dir_loading.py": 1,

@@ -55,7 +55,11 @@ KAFKA_LOGGERS: dict[str, tuple[str, ...]] = {
     "kafka.log.UnifiedLog": ("log",),
     "kafka.log.LogCleanerManager$": ("log.cleaner.manager",),
     "kafka.network.DataPlaneAcceptor": ("network.server.reactor.acceptor",),
-    "kafka.network.Processor": ("network.server.reactor.processor", "network.server.event_loop"),
+    "kafka.network.Processor": (
+        "network.server.reactor.processor",
+        "network.server.reactor.loop_thread",
+        "network.server.event_loop",
+    ),
     "kafka.network.SocketServer": ("network",),
     "kafka.server.KafkaApis": ("broker.api", "broker.requests"),
     "kafka.server.KafkaRequestHandler": ("network.server.requests.handler_pool",),

@@ -11,7 +11,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from odradek.network.protocol.api import ApiKey
 from odradek.network.server.connections.connection_info import UNKNOWN_SOFTWARE
@@ -30,8 +30,6 @@ _DELETING_USERS = ApiKey.ALTER_USER_SCRAM_CREDENTIALS, ApiKey.ALTER_CONFIGS, Api
 
 logger = logging.getLogger("network.server.reactor.connection_table")
 
-Ready = Callable[[ServerConnection], None]
-
 HANDSHAKE_MS = 30_000
 """How long a connection may take for its handshake."""
 HANDSHAKES = 500
@@ -43,17 +41,29 @@ _CHECK_S = 1.0
 _SLACK_S = 0.001
 
 
+class ConnectionEvents(Protocol):
+    """Takes what happens to the connections of a table."""
+
+    def on_readable(self, connection: ServerConnection) -> None:
+        """Read from a connection whose socket has bytes."""
+
+    def on_writable(self, connection: ServerConnection) -> None:
+        """Write to a connection whose socket takes bytes again."""
+
+    def on_closed(self, connection: ServerConnection) -> None:
+        """Let go of all that is held for a connection."""
+
+
 class ConnectionTable:
     """The open connections of one processor, in the order of their last use.
 
     Used from the processor's thread only, except for `len`.
-
-    `on_readable`, `on_writable` and `on_closed` must be set before a connection is added.
     """
 
     def __init__(
         self,
         loop: EventLoop,
+        events: ConnectionEvents,
         listener_name: str,
         quotas: ConnectionQuotas,
         clock: Clock,
@@ -62,10 +72,7 @@ class ConnectionTable:
         budget: ConnectionBudget | None = None,
     ) -> None:
         self.loop = loop
-        self.on_readable: Ready
-        self.on_writable: Ready
-        self.on_closed: Ready
-        """Lets go of what reader and writer hold for a connection."""
+        self.events = events
         self.readers: dict[int, ServerConnection] = {}
         """The connections that are registered for reading, by descriptor."""
         self.draining = False
@@ -136,7 +143,7 @@ class ConnectionTable:
         if not connection.reading:
             connection.reading = True
             self.readers[connection.fd] = connection
-            self.loop.add_reader(connection.fd, self.on_readable, connection)
+            self.loop.add_reader(connection.fd, self.events.on_readable, connection)
 
     def stop_reading(self, connection: ServerConnection) -> None:
         if connection.reading:
@@ -148,7 +155,7 @@ class ConnectionTable:
         """Have `on_writable` called whenever the socket takes bytes."""
         if not connection.writing:
             connection.writing = True
-            self.loop.add_writer(connection.fd, self.on_writable, connection)
+            self.loop.add_writer(connection.fd, self.events.on_writable, connection)
 
     def stop_writing(self, connection: ServerConnection) -> None:
         if connection.writing:
@@ -175,7 +182,7 @@ class ConnectionTable:
         if connection.throttle is not None:
             connection.throttle.cancel()
         connection.flow.pause(CLOSING)
-        self.on_closed(connection)
+        self.events.on_closed(connection)
         self._connections.pop(connection, None)
         self._handshakes.done(connection)
         self._logins.done(connection)

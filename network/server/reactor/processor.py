@@ -5,7 +5,7 @@ right here (the inline rule), alone or in a group with the turn's other requests
 channel to a handler. Its response comes back through the writer and is written: at once when it was produced on this
 thread or by another processor while this one waits, else after a wake-up that serves every response that waits.
 
-If a disk stops the thread, a new one takes over the loop: see `baton` and `event_loop`.
+If a disk stops the thread, a new one takes over the loop: see `loop_thread`.
 """
 
 from __future__ import annotations
@@ -20,25 +20,21 @@ from functools import partial
 from queue import Empty, Full, Queue
 from typing import TYPE_CHECKING
 
-from odradek.network.protocol.api import ApiKey
 from odradek.network.server.config import NEW_CONNECTIONS_PER_PROCESSOR, ListenerConfig
 from odradek.network.server.connections.connection_info import ANONYMOUS, ConnectionInfo, java_host
 from odradek.network.server.connections.traffic import Traffic
 from odradek.network.server.event_loop import EventLoop
 from odradek.network.server.limits.connection_budget import ConnectionBudget
-from odradek.network.server.reactor.baton import Replaced
-from odradek.network.server.reactor.connection_table import ConnectionTable
-from odradek.network.server.reactor.request_reader import RequestReader
-from odradek.network.server.reactor.response_writer import ResponseWriter, let_thread_borrow_loops
-from odradek.network.server.reactor.turn_selector import TurnSelector
+from odradek.network.server.reactor.loop_thread import LoopThread
+from odradek.network.server.reactor.parts import Parts
+from odradek.network.server.reactor.stuck_brokers import close_stuck_brokers
 from odradek.network.server.reactor.wake_up import WakeUp
 from odradek.network.server.requests.channel import RequestChannel
 from odradek.network.server.requests.handler_pool import Handler
 from odradek.network.server.requests.inline import InlineRule
 from odradek.network.server.requests.metrics import RequestMetrics
 from odradek.network.server.requests.request import ServerConnection
-from odradek.platform.disk import Block, awaited
-from odradek.timer.executor import MAX_SPARES
+from odradek.platform.disk import Block
 
 if TYPE_CHECKING:
     from odradek.network.sasl.mechanism import Credential
@@ -51,13 +47,7 @@ logger = logging.getLogger("network.server.reactor.processor")
 
 _METRICS_FLUSH_S = 1.0
 _DRAIN_POLL_S = 0.01
-_JOIN_S = 10
 _MAX_INDEX = 2147483647
-_CHECKS_IF_SLOW, _CHECKS = 2, 7
-"""For how many checks of the disks the loop may be away with the same work, with and without a slow disk."""
-_MS = 1_000_000
-_OVERDUE_MS = 500
-"""By how much a broker's request may outlast its wait."""
 
 
 class Processor:
@@ -93,36 +83,35 @@ class Processor:
         self._traffic = traffic or Traffic(clock)
         self._traffic_slot = self._traffic.slot
         self._loop = EventLoop()
-        self._table = ConnectionTable(self._loop, listener.name, quotas, clock, max_idle_ms, max_login_ms, budget)
-        self._writer = ResponseWriter(self._table, request_metrics, cold_reads, clock, self._wake)
-        self._reader = RequestReader(
-            self._table,
-            self._writer,
+        parts = Parts(
+            self._loop,
+            listener.name,
             channel,
             handler,
             inline=inline,
+            quotas=quotas,
             memory_pool=memory_pool,
+            request_metrics=request_metrics,
+            cold_reads=cold_reads,
+            traffic=self._traffic,
             clock=clock,
+            wake=self._wake,
             max_request_bytes=max_request_bytes,
+            max_idle_ms=max_idle_ms,
+            max_login_ms=max_login_ms,
+            budget=budget,
         )
-        self._table.on_readable = self._reader.on_readable
-        self._table.on_writable = self._writer.on_writable
-        self._table.on_closed = self._on_closed
-        self._writer.resume = self._reader.resume
-        self._writer.dispatch = self._reader.dispatch
+        self._table, self._writer, self._reader = parts.table, parts.writer, parts.reader
         self._new: Queue[tuple[socket.socket, str]] = Queue(NEW_CONNECTIONS_PER_PROCESSOR)
         self._index = 0
         self._made = 0
         self._chores: dict[Callable[[], None], None] = {}  # lock-free: any thread adds, only the loop deletes
-        self._selector = self._new_selector()
-        self._loop.move_to(self._loop.prepare(self._selector))
         self._wake_up = WakeUp()
         self._wake_ups = 0
         self._woken = False
         self._stopping = False
         self._drained = threading.Event()
-        self._thread = self._new_thread(name, self._begin)
-        self._replaced: list[threading.Thread] = []
+        self._thread = LoopThread(name, self._loop, parts, self._wake_up, clock, begin=self._begin, end=self._end)
         self._memory_pool = memory_pool
         if memory_pool is not None:
             memory_pool.subscribe(self._wake)
@@ -182,8 +171,7 @@ class Processor:
         self._table.draining = True
         self._stopping = True
         self._wake()
-        if self._thread.is_alive():
-            self._thread.join(_JOIN_S)
+        self._thread.join()
         self._writer.stop()
         if self._memory_pool is not None:
             self._memory_pool.unsubscribe(self._wake)
@@ -242,7 +230,7 @@ class Processor:
 
     def idle_ratio(self) -> float:
         """Share of the last second or longer that the loop spent waiting."""
-        return self._selector.idle_ratio()
+        return self._thread.idle_ratio()
 
     def probe(self) -> object:
         """Wake the loop. Returns a value that changes from one call to the next while it serves."""
@@ -262,74 +250,16 @@ class Processor:
     # -- stuck disks ---------------------------------------------------------------------------------------------
 
     def relieve(self, hold: Block | None) -> None:
-        """Replace a stuck thread. Without a slow disk too: the call that has stopped it may be unwatched."""
-        self._replaced = [thread for thread in self._replaced if thread.is_alive()]
-        if hold is not None:
-            for thread in self._replaced:
-                hold([thread.ident])
-        is_stuck = self._writer.baton.checks_away() >= (_CHECKS if hold is None else _CHECKS_IF_SLOW)
-        if is_stuck and len(self._replaced) < MAX_SPARES:
-            self._replace_thread(hold)
-
-    def _replace_thread(self, hold: Block | None) -> None:
-        try:
-            spare = self._loop.prepare(selector := self._new_selector())
-        except OSError as error:  # the next check tries again
-            logger.debug("%s is stuck, and cannot be replaced: %s", self._thread.name, error)
-            return
-        if (seized := self._writer.baton.seize()) is None:
-            spare.close()
-            return
-        if hold is not None:
-            hold([seized[0]])
-        self._replaced.append(self._thread)
-        self._selector = selector
-        self._loop.move_to(spare)
-        successor = self._new_thread(self._thread.name, partial(self._take_over, seized[1]))
-        successor.start()
-        self._thread = successor
-        logger.info("%s is stuck; another thread has taken over", successor.name)
-
-    def _take_over(self, taken_along: object) -> None:
-        if isinstance(taken_along, ServerConnection):
-            self._writer.note_lent(taken_along)
-        try:
-            self._reader.take_over()
-        except Exception:
-            logger.exception("%s cannot finish the turn of its predecessor", self._thread.name)
-        self._wake_up.wake()  # the predecessor may have been delivering responses
+        """Replace the loop's thread if it is stuck."""
+        self._thread.relieve(hold)
 
     def release_brokers(self, *, followers: bool) -> None:
         """Close the connections of coordinators, and perhaps followers, whose request is stuck. They can then go on
         with the partitions of other log directories."""
         with suppress(RuntimeError):  # the loop is closed
-            self._loop.call_soon_threadsafe(self._release_brokers, followers)
-
-    def _release_brokers(self, followers: bool) -> None:
-        overdue_ns = self._clock.monotonic_ns() - _OVERDUE_MS * _MS
-        for connection in [each for each in self._table if each.info.patience_ms is not None]:
-            flow = connection.flow
-            if not flow.owed:
-                is_cold = connection.warming is not None and flow.unsent[0].response_ready_ns < overdue_ns
-                is_stuck = followers and (connection.is_lent or is_cold)
-            else:
-                request = flow.owed[0]
-                wait_ms = (connection.info.patience_ms or 0) if request.local_done_ns else 0
-                is_meant = followers or request.header.api_key != ApiKey.FETCH
-                is_stuck = is_meant and request.received_ns + wait_ms * _MS < overdue_ns
-            if is_stuck:
-                self._table.close(connection, "closed: a log directory does not respond to its request")
+            self._loop.call_soon_threadsafe(close_stuck_brokers, self._table, self._clock, followers)
 
     # -- the loop ------------------------------------------------------------------------------------------------
-
-    def _new_thread(self, name: str, first: Callable[[], None]) -> threading.Thread:
-        return threading.Thread(target=self._run, args=(first,), name=name, daemon=True)
-
-    def _new_selector(self) -> TurnSelector:
-        selector = TurnSelector(self._clock)
-        selector.readers, selector.on_turn = self._table.readers, self._reader.on_turn
-        selector.awake = self._writer.baton.awake
-        return selector
 
     def _begin(self) -> None:
         loop = self._loop
@@ -337,16 +267,7 @@ class Processor:
         loop.call_later(_METRICS_FLUSH_S, self._flush_metrics)
         self._table.watch_idle()
 
-    @awaited()
-    def _run(self, first: Callable[[], None]) -> None:
-        self._writer.thread_id = threading.get_ident()
-        let_thread_borrow_loops()
-        try:
-            self._loop.run(first)
-        except Replaced:
-            return
-        except BaseException:
-            logger.exception("%s stopped because of an error", self._thread.name)
+    def _end(self) -> None:
         self._table.close_all()
         self._writer.stop()
         while not self._new.empty():
@@ -406,15 +327,6 @@ class Processor:
         if listener.authenticator is not None:
             connection.authenticator = listener.authenticator(info, transport)
         return connection
-
-    def _on_closed(self, connection: ServerConnection) -> None:
-        self._writer.forget(connection)
-        self._reader.forget(connection)
-        self._traffic.on_close(connection)
-        for kept in list(connection.info.repeated.values()):
-            kept.close()
-        if connection.info.on_close is not None:
-            connection.info.on_close(connection.info.id)
 
     def _flush_metrics(self) -> None:
         try:

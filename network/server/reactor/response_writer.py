@@ -11,7 +11,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from operator import call
 from threading import get_ident, local
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from odradek.network.protocol.file_range import FileRange, release_parts
 from odradek.network.server.connections.flow import CLOSING, OUTPUT, THROTTLED, Answer
@@ -34,6 +34,16 @@ _this_thread = local()
 _HUNG_UP = getattr(select, "POLLRDHUP", None)
 
 
+class Reading(Protocol):
+    """What a writer needs of the reader of its connections."""
+
+    def resume(self, connection: ServerConnection) -> None:
+        """Go on reading from a connection."""
+
+    def dispatch(self, request: Request) -> None:
+        """Serve a request that has been read."""
+
+
 class ResponseWriter:
     """Writes the responses of one processor's connections.
 
@@ -45,19 +55,17 @@ class ResponseWriter:
     def __init__(
         self,
         table: ConnectionTable,
+        reading: Reading,
         request_metrics: RequestMetrics,
         cold_reads: ThreadPoolExecutor,
         clock: Clock,
         wake: Callable[[], None],
     ) -> None:
-        self.resume: Callable[[ServerConnection], None]
-        """Goes on reading from a connection; set by the processor."""
-        self.dispatch: Callable[[Request], None]
-        """Set by the processor too."""
         self.successors: Successors
         """The reader sets this."""
         self.baton = Baton()
         self._table = table
+        self._reading = reading
         self._metrics = request_metrics
         self._cold_reads = cold_reads
         self.now_ns = clock.monotonic_ns
@@ -307,7 +315,7 @@ class ResponseWriter:
         """Continue with a request, or dispatch it. Also if the connection has closed, as in the handler pool."""
         try:
             if work is None:
-                self.dispatch(request)
+                self._reading.dispatch(request)
             else:
                 self.baton.run(call, work)
         except Exception:
@@ -357,7 +365,7 @@ class ResponseWriter:
         """Continue the handshake or the writing of a connection whose socket takes bytes again."""
         if not connection.transport.handshake_done:
             self._table.stop_writing(connection)
-            self._table.on_readable(connection)
+            self._table.events.on_readable(connection)
             return
         self._table.touch(connection, self.now_ns())
         self.flush(connection)
@@ -371,7 +379,7 @@ class ResponseWriter:
             return
         if connection.ahead or (connection.buffers_input and connection.has_input()):
             # Not from here: this may run inside the handler of another connection's request.
-            self._table.loop.call_soon(self.resume, connection)
+            self._table.loop.call_soon(self._reading.resume, connection)
         elif not connection.reading:
             self._table.start_reading(connection)
 
@@ -380,7 +388,7 @@ class ResponseWriter:
             self._table.close(connection, "closed for an earlier request", logging.DEBUG)
         elif not connection.closed:
             connection.end_input()
-            self.resume(connection)
+            self._reading.resume(connection)
 
     def _throttle(self, connection: ServerConnection, delay_ms: int) -> None:
         """Pause reading from the connection for `delay_ms`, in place of any earlier delay.

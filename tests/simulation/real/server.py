@@ -9,7 +9,8 @@ from types import SimpleNamespace
 from typing import Any
 
 from odradek.log.files.file_range import LogFileRange
-from odradek.network.server.reactor import processor, response_writer
+from odradek.network.server.reactor import loop_thread, processor, response_writer
+from odradek.network.server.reactor import parts as reactor_parts
 from odradek.network.server.requests.channel import RequestChannel
 from odradek.network.server.requests.handler_pool import HandlerPool
 from odradek.network.server.requests.inline import GroupHandler, InlineRule
@@ -25,9 +26,9 @@ _DRAIN_S = 1
 
 def install_event_loop(patch: Callable[[Any, str, Any], None]) -> None:
     patch(processor, "EventLoop", EventLoop)
-    patch(processor, "TurnSelector", lambda clock: SimpleNamespace(close=_ignore))
+    patch(loop_thread, "TurnSelector", lambda clock: SimpleNamespace(close=_ignore))
     patch(processor, "WakeUp", Readable)
-    patch(processor, "ResponseWriter", _TappedWriter)
+    patch(reactor_parts, "ResponseWriter", _TappedWriter)
     patch(response_writer, "get_ident", THREADING.get_ident)
     patch(response_writer, "_this_thread", SimpleNamespace())  # or the real thread would stay a processor's
     patch(response_writer, "has_hung_up", lambda end: end.link.broken)

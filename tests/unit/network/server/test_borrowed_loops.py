@@ -65,7 +65,7 @@ def test_a_response_leaves_without_a_wake_up(servers):
 def test_no_other_thread_borrows_a_loop(servers):
     site = Site(servers)
     site.write(1)
-    driven = ResponseWriter(None, None, None, ManualClock(), None)
+    driven = ResponseWriter(None, None, None, None, ManualClock(), None)
     driven.thread_id = threading.get_ident()  # as a benchmark does, whose thread is then still no processor's
     site.broker.end(0)
     assert ids(site.client, 1) == [0]
