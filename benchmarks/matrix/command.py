@@ -46,6 +46,7 @@ from benchmarks.matrix.report import cell_lines, summary, summary_lines, tables,
 from benchmarks.method.raw_comparison import compare
 from benchmarks.method.results import Row
 from benchmarks.method.rounds import Comparison, Outcome, log
+from benchmarks.method.targets import source_tree
 from benchmarks.method.warm_up import QUICK, Limits
 from odradek.log.files.handles import raise_descriptor_limit
 from tests.support.paths import ROOT
@@ -84,7 +85,7 @@ def positive(text: str) -> int:
 def add_target_options(parser: argparse.ArgumentParser) -> None:
     """The options that `variants_of` reads."""
     parser.add_argument("--targets", default=",".join(VARIANTS), help="comma-separated (%(default)s)")
-    parser.add_argument("--tree", type=Path, action="append", default=[], help="another source tree; repeatable")
+    parser.add_argument("--tree", type=source_tree, action="append", default=[], help="another source tree; repeatable")
     parser.add_argument("--kafka-setting", action="append", default=[], metavar="KEY=VALUE", help="repeatable")
     parser.add_argument(
         "--kafka-heap", type=positive, action="append", default=[], metavar="MB", help="another Kafka; repeatable"
@@ -97,9 +98,7 @@ def variants_of(options: argparse.Namespace) -> list[Variant]:
     if unknown := set(names) - set(VARIANTS):
         raise ValueError(f"no such target: {', '.join(sorted(unknown))}")
     variants = [each for each in (ODRADEK, PURE) if each.name in names]
-    for tree in map(Path.resolve, options.tree):
-        if not (tree / "odradek" / "__main__.py").is_file():
-            raise ValueError(f"{tree} is not a source tree of Odradek")
+    for tree in options.tree:
         taken = tree.name in (*VARIANTS, *(each.name for each in variants))
         variants.append(Variant(f"{tree.name}-{len(variants)}" if taken else tree.name, tree=tree))
     if not all("=" in each for each in options.kafka_setting):

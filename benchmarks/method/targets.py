@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import contextlib
 import os
 import subprocess
@@ -63,6 +64,14 @@ class Target(Protocol):
     def delete_topic(self, name: str) -> None: ...
 
     def stop(self) -> None: ...
+
+
+def source_tree(text: str) -> Path:
+    """Parse the value of a `--tree` option."""
+    tree = Path(text).resolve()
+    if not (tree / "odradek" / "__main__.py").is_file():
+        raise argparse.ArgumentTypeError(f"{tree} is not a source tree of Odradek")
+    return tree
 
 
 def cpu_seconds(pid: int) -> float:

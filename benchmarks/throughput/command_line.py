@@ -1,6 +1,7 @@
 """`odradek produce`, `consume` and `copy` beside kcat, on 100 MB of lines: plain, with keys, as JSON, and large.
 
     python -m benchmarks.throughput.command_line [--quick] [--json] [--rounds N] [--only TEXT]
+        [--megabytes N] [--tree ../previous]
 
 Each figure is of the whole process, its start included, against one Odradek broker. A line has 100 bytes, or 10,000 if
 it is large. Lines with keys go to six partitions, and the others to one. Both producers are idempotent and read the
@@ -18,15 +19,15 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from benchmarks.method.commands import lone_broker, odradek, timed
+from benchmarks.method.commands import add_tree_option, lone_broker, odradek, timed, trees_of
 from benchmarks.method.rounds import Found, Workloads, limits_of, parser_of, report, run_rounds
-from benchmarks.method.targets import CLOCK, OdradekTarget
+from benchmarks.method.targets import CLOCK, ROOT, OdradekTarget
 from odradek.client.groups.offsets import end_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 
 LINES = 1_000_000
-TOOLS = ("odradek", "kcat")
+MEGABYTES = 100
 _KCAT_PRODUCER = ("enable.idempotence=true", "linger.ms=20", f"queue.buffering.max.messages={LINES}")
 _KCAT_CONSUMER = (f"queued.min.messages={2 * LINES}", "queued.max.messages.kbytes=1000000", "fetch.wait.max.ms=5")
 
@@ -65,27 +66,31 @@ KINDS = {
 class Bench:
     """The input file of one kind, and a topic that holds it."""
 
-    def __init__(self, broker: OdradekTarget, directory: Path, name: str, divisor: int) -> None:
+    def __init__(self, broker: OdradekTarget, directory: Path, name: str, megabytes: int) -> None:
         self._broker = broker
         self._name, self._kind = name, KINDS[name]
-        self._lines = self._kind.lines // divisor
+        self._lines = self._kind.lines * megabytes // MEGABYTES
         self._topic = name.replace(" ", "-")
         self._input, self._output = directory / self._topic, directory / "output"
-        with self._input.open("wb") as file:
-            file.writelines(self._kind.line % number for number in range(self._lines))
-        self._store("odradek", self._topic, self._produce("odradek", self._topic))
 
-    def workloads(self, tool: str, number: int) -> Workloads:
+    def workloads(self, tool: str, tree: Path, number: int) -> Workloads:
         topic = f"{self._topic}-{number}"
         found = {
-            f"produce {self._name}": partial(self._trial, tool, topic, self._produce(tool, topic)),
-            f"consume {self._name}": partial(self._consume, tool),
+            f"produce {self._name}": partial(self._trial, tree, topic, self._produce(tool, topic)),
+            f"consume {self._name}": partial(self._consume, tool, tree),
         }
         if self._name != "JSON":  # a copy does not look into the values
             found[f"copy {self._name}"] = partial(
-                self._trial, tool, f"{topic}-copy", *self._copy(tool, f"{topic}-copy")
+                self._trial, tree, f"{topic}-copy", *self._copy(tool, f"{topic}-copy")
             )
         return found
+
+    def _fill(self) -> None:
+        """Write the file and the topic, once a workload needs them, so that --only saves this time too."""
+        if not self._input.exists():
+            with self._input.open("wb") as file:
+                file.writelines(self._kind.line % number for number in range(self._lines))
+            self._store(ROOT, self._topic, self._produce("odradek", self._topic))
 
     def _copy(self, tool: str, topic: str) -> list[list[str]]:
         if tool == "odradek":
@@ -102,26 +107,28 @@ class Bench:
         }[tool]
         return command + self._kind.produce.get(tool, [])
 
-    def _trial(self, tool: str, topic: str, *pipeline: list[str]) -> Found:
-        found = self._store(tool, topic, *pipeline)
+    def _trial(self, tree: Path, topic: str, *pipeline: list[str]) -> Found:
+        self._fill()
+        found = self._store(tree, topic, *pipeline)
         self._broker.delete_topic(topic)
         return found
 
-    def _store(self, tool: str, topic: str, *pipeline: list[str]) -> Found:
+    def _store(self, tree: Path, topic: str, *pipeline: list[str]) -> Found:
         self._broker.create_topic(topic, self._kind.partitions)
-        found = self._run(*pipeline)
+        found = self._run(tree, *pipeline)
         with ClusterClient(self._broker.address, "benchmark", CLOCK) as client:
             ends = end_offsets(client, [TopicPartition(topic, each) for each in range(self._kind.partitions)])
         if sum(ends.values()) != self._lines:
-            raise RuntimeError(f"{tool} stored {sum(ends.values())} of {self._lines} lines")
+            raise RuntimeError(f"{topic} has {sum(ends.values())} of {self._lines} lines")
         return found
 
-    def _consume(self, tool: str) -> Found:
+    def _consume(self, tool: str, tree: Path) -> Found:
+        self._fill()
         command = {
             "odradek": odradek("consume", self._topic, "-e"),
             "kcat": kcat(_KCAT_CONSUMER, "-C", "-t", self._topic, "-e", "-q"),
         }[tool]
-        found = self._run(command + self._kind.consume.get(tool, []))
+        found = self._run(tree, command + self._kind.consume.get(tool, []))
         lines = self._output.read_bytes().splitlines()
         if self._name == "JSON":
             lines = [json.loads(each)["payload" if tool == "kcat" else "value"].encode() for each in lines]
@@ -129,22 +136,27 @@ class Bench:
             raise RuntimeError(f"the output of {tool} differs from the input")
         return found
 
-    def _run(self, *pipeline: list[str]) -> Found:
+    def _run(self, tree: Path, *pipeline: list[str]) -> Found:
         *before, last = ([*command, "-b", self._broker.address] for command in pipeline)
         with self._output.open("wb") as out:
-            seconds, peak_mb = timed(last, self._broker.environment(), out, piped_from=before)
+            seconds, peak_mb = timed(last, self._broker.environment(), out, piped_from=before, tree=tree)
         return {"lines/s": self._lines / seconds, "MB of memory": peak_mb}
 
 
-def _workloads(benches: Sequence[Bench], tool: str, number: int) -> Workloads:
-    return {name: run for each in benches for name, run in each.workloads(tool, number).items()}
+def _workloads(benches: Sequence[Bench], tool: str, tree: Path, number: int) -> Workloads:
+    return {name: run for each in benches for name, run in each.workloads(tool, tree, number).items()}
 
 
 def main() -> None:
-    options = parser_of(__doc__).parse_args()
+    parser = parser_of(__doc__)
+    parser.add_argument("--megabytes", type=int, help=f"the size of each input ({MEGABYTES}, or a tenth with --quick)")
+    add_tree_option(parser)
+    options = parser.parse_args()
+    megabytes = options.megabytes or (MEGABYTES // 10 if options.quick else MEGABYTES)
     with lone_broker() as (broker, directory):
-        benches = [Bench(broker, directory, kind, 10 if options.quick else 1) for kind in KINDS]
-        tools = {tool: partial(_workloads, benches, tool) for tool in TOOLS}
+        benches = [Bench(broker, directory, kind, megabytes) for kind in KINDS]
+        tools = {name: partial(_workloads, benches, "odradek", tree) for name, tree in trees_of(options).items()}
+        tools["kcat"] = partial(_workloads, benches, "kcat", ROOT)
         outcome = run_rounds(tools, options.rounds or (1 if options.quick else 7), options.only, limits_of(options))
     report(outcome, options.json)
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import sys
 import tempfile
 import time
 from collections.abc import Callable
@@ -17,6 +16,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from benchmarks.method.commands import add_tree_option, odradek, trees_of
 from benchmarks.method.rounds import Found, Workloads, parser_of, report, run_rounds
 from benchmarks.method.targets import CLOCK, cpu_seconds, start_zookeeper
 from benchmarks.method.warm_up import NO_WARM_UP
@@ -94,7 +94,7 @@ def _load(cluster: Cluster, backlog: Backlog) -> int:
 
 
 def _odradek(old: Cluster, new: Cluster, directory: Path) -> list[str]:
-    return [sys.executable, "-m", "odradek", "migrate", "--from", old.bootstrap, "-b", new.bootstrap]
+    return odradek("migrate", "--from", old.bootstrap, "-b", new.bootstrap)
 
 
 def _mirror_maker(old: Cluster, new: Cluster, directory: Path) -> list[str]:
@@ -105,10 +105,9 @@ def _mirror_maker(old: Cluster, new: Cluster, directory: Path) -> list[str]:
     return [find_java(), *options, "-cp", f"{jars('connect-3')}/*", main_class, str(settings), "--clusters", "new"]
 
 
-_TOOLS = {"odradek": _odradek, "kafka": _mirror_maker}
-
-
-def _measure(zookeeper: str, make: Callable[[Cluster, Cluster, Path], list[str]], backlog: Backlog) -> Found:
+def _measure(
+    zookeeper: str, make: Callable[[Cluster, Cluster, Path], list[str]], tree: Path, backlog: Backlog
+) -> Found:
     with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as stack:
         directory = Path(name)
         old, new = (
@@ -119,7 +118,7 @@ def _measure(zookeeper: str, make: Callable[[Cluster, Cluster, Path], list[str]]
         new.create_topic(_TOPIC, partitions=backlog.partitions)
         partitions = [TopicPartition(_TOPIC, number) for number in range(backlog.partitions)]
         command, log = make(old, new, directory), directory / "copier.log"
-        process = ManagedProcess("the copier", command, log, environment=python_environment(), directory=ROOT)
+        process = ManagedProcess("the copier", command, log, environment=python_environment(), directory=tree)
         stack.callback(process.kill)
         deadline, copied, first = time.perf_counter() + _LIMIT_S, 0, (0.0, 0, 0.0)
         while copied < total:
@@ -143,8 +142,10 @@ def _measure(zookeeper: str, make: Callable[[Cluster, Cluster, Path], list[str]]
 def main() -> None:
     parser = parser_of(__doc__)
     parser.add_argument("--scale", type=float, default=1, help="multiply the number of records")
-    parser.add_argument("--tools", default=",".join(_TOOLS), help="odradek, kafka (MirrorMaker 2) or both")
+    parser.add_argument("--tools", default="odradek,kafka", help="odradek, kafka (MirrorMaker 2) or both")
+    add_tree_option(parser)
     options = parser.parse_args()
+    copiers = {name: (_odradek, tree) for name, tree in trees_of(options).items()} | {"kafka": (_mirror_maker, ROOT)}
     scale = options.scale / (10 if options.quick else 1)
     backlogs = [each._replace(records=int(each.records * scale)) for each in BACKLOGS]
     with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as stack:
@@ -152,9 +153,10 @@ def main() -> None:
         stack.callback(zookeeper.stop)
 
         def workloads(tool: str, _: int) -> Workloads:
-            return {each.name: partial(_measure, zookeeper.connect, _TOOLS[tool], each) for each in backlogs}
+            make, tree = copiers[tool]
+            return {each.name: partial(_measure, zookeeper.connect, make, tree, each) for each in backlogs}
 
-        tools = {tool: partial(workloads, tool) for tool in options.tools.split(",")}
+        tools = {tool: partial(workloads, tool) for tool in [*options.tools.split(","), *map(str, options.tree)]}
         outcome = run_rounds(tools, options.rounds or (1 if options.quick else 3), options.only, NO_WARM_UP)
     report(outcome, options.json)
 
