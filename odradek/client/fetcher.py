@@ -188,11 +188,15 @@ class Fetcher(Generic[T]):
         With its id, a topic is not confused with a successor of the same name. An address saves the Metadata and
         ApiVersions requests; a broker that is too old closes the connection, and the retry negotiates.
         """
-        counts: Counter[int] = Counter()
-        self._routes, self._redirected, self.needs_leaders = {}, set(), False
+        # In another lane, a partition whose request is in flight would be fetched twice.
+        kept = {each: route for each, route in self._routes.items() if route[0] == leaders.get(each)}
+        counts = Counter(kept.values())
+        self._routes, self._redirected, self.needs_leaders = kept, set(), False
         for partition, leader in leaders.items():
-            self._routes[partition] = leader, counts[leader] % self._settings.lanes
-            counts[leader] += 1
+            if partition not in kept:
+                lanes = ((leader, lane) for lane in range(self._settings.lanes))
+                kept[partition] = route = min(lanes, key=counts.__getitem__)
+                counts[route] += 1
         self._topic_ids.update((name, each) for name, each in (topic_ids or {}).items() if each != ZERO_UUID)
         self._addresses = {each.id: each for each in addresses}
 

@@ -18,7 +18,8 @@ from tests.support.backups import backup, content, take_small_steps, transact
 from tests.support.copy_models import Killed, ModelTarget
 from tests.support.polling import eventually
 
-STEPS = [(Connection, "send_request"), (FolderStore, "put"), (FolderStore, "replace"), (FolderStore, "delete")]
+WRITES = ("put", "add", "sync_names", "replace", "delete")
+STEPS = [(Connection, "send_request"), *((FolderStore, name) for name in WRITES)]
 BILLING = Group("billing", is_share=False)
 pytestmark = [
     pytest.mark.timeout(900),
@@ -103,7 +104,7 @@ def test_a_backup_is_killed_at_every_step(make_cluster, tmp_path):
         shop.backup("create", place, "--topic", "orders", "--keep", 1)
         shop.backup("restore", place, "--topic", "orders", "--as", f"copy-{number}")
         assert content(shop.config, f"copy-{number}") == expected, taken
-    assert {"put", "replace", "delete", "send_request"} <= set(taken)
+    assert {*WRITES, "send_request"} <= set(taken)
 
 
 def test_a_restore_is_killed_at_every_step(make_cluster, tmp_path):

@@ -13,6 +13,7 @@ from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages.fetch import FetchResponse
 from tests.support import wire
 from tests.support.copy_models import ModelTarget
+from tests.support.lost_responses import lose_responses
 from tests.support.polling import eventually
 
 
@@ -95,6 +96,23 @@ def test_a_partition_that_a_failing_topic_has_crowded_out_of_a_response_is_not_t
     copier.catch_up(closing=True)
     assert list(copier.failures) == names[:1]
     assert values_in(target, (names[1], 0)) == [(0, b"x")]
+
+
+def test_full_responses_narrow_the_partitions_that_a_request_names(cluster, client, monkeypatch):
+    name, value = cluster.create_topic(wire.fresh_name("wide"), [[0]] * 30), bytes(1000)
+    for number in range(30):
+        batch = wire.batch([value])
+        eventually(lambda n=number, b=batch: not wire.produce(cluster.brokers[0], name, b, partition=n).error_code)
+    settings = {"_LANES": 1, "_MOST_RESPONSE_BYTES": len(batch), "_WINDOW": 12, "_WINDOW_RESPONSES": 1}
+    for setting, size in settings.items():
+        monkeypatch.setattr(cluster_source, setting, size)
+    responses = lose_responses(monkeypatch, FetchResponse, lambda number: False)
+    _, target, copier = copier_of(client, name)
+    copier.catch_up()
+    named = [len(each.responses[0].partitions) for each in responses]
+    assert (named[0], len(named)) == (12, 30)
+    assert max(named[12:]) <= len(client.brokers())
+    assert [values_in(target, (name, number)) for number in range(30)] == [[(0, value)]] * 30
 
 
 def test_a_partition_whose_last_batch_compaction_has_removed_keeps_its_end(client, topic, monkeypatch):

@@ -1,8 +1,11 @@
+import contextlib
+
 import pytest
 
 from odradek.client.fetcher import FetchError, FetchSettings, PartitionGone
+from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.fetch import FetchResponse
+from odradek.network.protocol.messages.fetch import FetchRequest, FetchResponse
 from odradek.network.socket_wrappers import AuthenticationFailed
 from tests.own_client.topics import fetcher_of, login, values_of
 from tests.support.lost_responses import lose_responses
@@ -71,6 +74,24 @@ def test_lanes_divide_the_partitions_of_a_broker(client, topic, monkeypatch):
         next(polls)
         assert all(len(each.responses[0].partitions) == 1 for each in responses)
     polls.close()
+
+
+def test_a_partition_keeps_its_lane_when_others_are_assigned(client, topic, monkeypatch):
+    """In another lane, it would be fetched again while its request is in flight."""
+    requested, send = [], Connection.send_request
+
+    def noted(connection, request, *more, **options):
+        if isinstance(request, FetchRequest):
+            requested.extend(each.partition for each in request.topics[0].partitions)
+        return send(connection, request, *more, **options)
+
+    monkeypatch.setattr(Connection, "send_request", noted)
+    with contextlib.closing(fetcher_of(client, FetchSettings(wait_ms=20_000, lanes=2))) as fetcher:
+        for partitions in ([topic.first], [topic.second, topic.first]):
+            fetcher.assign({partitions[0]: 0}, {})
+            fetcher.route(dict.fromkeys(partitions, 0))
+            fetcher.poll(0)
+    assert requested == [0, 1]
 
 
 def test_a_revoked_login_is_not_retried(cluster, topic, monkeypatch):

@@ -10,9 +10,12 @@ from __future__ import annotations
 import errno
 import hashlib
 import os
+import threading
 import zlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from concurrent.futures import Executor
 from contextlib import contextmanager, suppress
+from itertools import chain
 from pathlib import Path
 
 from odradek.log.directory.files import LOST_AND_FOUND
@@ -53,6 +56,8 @@ class FolderStore:
         # lock-free: both only change from False to True
         self._is_marked = False
         self._is_writer = False
+        self._last_temporary = threading.local()
+        """The `number` that each thread has used last. It tries that first, because the others are probably taken."""
 
     def __repr__(self) -> str:
         return f"file://{self._root}"
@@ -75,13 +80,34 @@ class FolderStore:
     def put(self, key: str, data: bytes | bytearray | memoryview) -> None:
         path = self._path(key)
         with self._writing(key):
+            self._remove_abandoned()
             with self._temporary(data) as temporary, self._locked(key):
                 self._rename(temporary, path)
             _sync_if_possible(path.parent)
 
+    def add(self, key: str, data: bytes | bytearray | memoryview) -> None:
+        """Write one of many new objects, which is whole or absent, but is durable only after `sync_names`.
+
+        Nothing may refer to it until then. It takes no lock, so it is not for a key that anybody passes to `replace`.
+        """
+        path = self._path(key)
+        with self._writing(key), self._temporary(data) as temporary:
+            self._rename(temporary, path, syncs_folders=False)
+
+    def sync_names(self, keys: Iterable[str], threads: Executor) -> None:
+        """Make added objects durable, with one sync of each folder that is above any of them.
+
+        `put` repeats the syncs of the shared folders for each object. No power cut can need that here: all names exist
+        before the first sync begins, and a folder with an object below it is not removed.
+        """
+        above = {tuple(names[:depth]) for names in map(names_of, keys) for depth in range(len(names))}
+        with self._writing("new objects"):
+            list(threads.map(_sync_if_possible, [self._root.joinpath(*names) for names in above]))
+
     def replace(self, key: str, data: bytes, version: str | None) -> str:
         path = self._path(key)
         with self._writing(key):
+            self._remove_abandoned()
             with self._temporary(data) as temporary, self._locked(key):
                 try:
                     found = _version_of(read_bytes(path))
@@ -99,6 +125,7 @@ class FolderStore:
         if not paths:
             return
         with self._writing(keys[0]):
+            self._remove_abandoned()
             for key, path in paths.items():
                 with self._locked(key), suppress(*_ABSENT):
                     fs.unlink(path)
@@ -153,7 +180,6 @@ class FolderStore:
                 fsync_directory(self._root)
                 self._is_marked = True
             self._is_writer = True
-            self._remove_abandoned()
             yield
         except OSError as error:
             raise StoreError(f"cannot write {key} in {self}: {error.strerror}") from error
@@ -172,11 +198,12 @@ class FolderStore:
 
         Over SMB, nobody else can read it until the block has ended.
         """
-        for number in range(_MAX_WRITERS):
+        for number in chain([getattr(self._last_temporary, "number", 0)], range(_MAX_WRITERS)):
             path = self._own / f"{_TEMPORARY}{0 if IS_WINDOWS else os.getuid()}-{number}"
             with _claimed(path, os.O_CREAT) as fd:
                 if fd is None:
                     continue
+                self._last_temporary.number = number
                 try:
                     fs.ftruncate(fd, 0)
                     write_fully(fd, memoryview(data))
@@ -201,16 +228,17 @@ class FolderStore:
                 raise StoreError(f"another writer has held the lock of {key} in {self} for {self._timeout_ms} ms")
             pause(self._clock, _LOCK_POLL_MS)
 
-    def _rename(self, temporary: Path, path: Path) -> None:
+    def _rename(self, temporary: Path, path: Path, *, syncs_folders: bool = True) -> None:
         """Move a temporary file to `path`, and create its folders, again if another process removes an empty one."""
         for _ in range(_RENAME_ATTEMPTS):
             with suppress(FileNotFoundError):
-                folder = self._root
-                for name in path.parent.relative_to(self._root).parts:
+                folder = str(self._root)
+                for name in path.parts[len(self._root.parts) : -1]:
+                    parent, folder = folder, os.path.join(folder, name)
                     with suppress(FileExistsError):
-                        (folder / name).mkdir()
-                    fsync_directory(folder)  # also if it existed: its creator may not have got that far
-                    folder /= name
+                        os.mkdir(folder)
+                    if syncs_folders:
+                        fsync_directory(parent)  # also if the folder existed: its creator may not have got that far
                 if IS_WINDOWS:
                     fs.replace(temporary, path)
                 else:

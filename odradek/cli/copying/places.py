@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import click
@@ -16,6 +16,7 @@ from odradek.cli.schemas.registry_options import admin_of, chosen_registry, regi
 from odradek.cli.terminal.output import is_for_people
 from odradek.client.errors import CommandError
 from odradek.copying.backup.catalog import CATALOG, Catalog, read_catalog
+from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.remote.store.interface import NotFound, Store, StoreError
 from odradek.log.remote.store.opening import SETTING
 from odradek.schemas.errors import RegistryError
@@ -47,8 +48,10 @@ def opened_place(place: str, store_config: Path | None, *, creates: bool = False
     if "://" not in place:
         folder = Path(place).absolute()
         try:
-            if creates:
+            if creates and not folder.is_dir():
                 folder.mkdir(exist_ok=True)  # without its parents, which may be a disk that is not mounted
+                with suppress(PermissionError):  # a parent that may be written, but not read
+                    fsync_directory(folder.parent)
         except FileNotFoundError:
             raise CommandError(f"cannot create the folder {place}: its parent must exist") from None
         except OSError as error:

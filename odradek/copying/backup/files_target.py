@@ -17,6 +17,7 @@ from odradek.log.errors import LogError
 from odradek.log.records.batch import HEADER_SIZE, MAX_INT32, RecordBatch
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.old_formats import iter_entries
+from odradek.log.remote.store.folder import FolderStore
 from odradek.log.remote.store.interface import Store
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.clock import Clock
@@ -62,7 +63,11 @@ class FilesTarget:
         self._folders: dict[str, str] = {}
         """One for each topic, because a file system may take two names for the same. A discard begins another."""
         self._next: dict[TopicPartition, _NextFile] = {}
+        self._ends: dict[str, Sequence[int]] = {}
+        """The source's, as last prepared. A file that reaches one is written at once, while the others are read."""
         self._uploads: deque[tuple[Future[None], int]] = deque()
+        self._unsynced: list[str] = []
+        """The files since the last flush, if the store is a folder. It syncs their names together."""
         self._collected = self._uploading = 0
         self._compacted: set[str] = set()
         self._saved_ms = clock.monotonic_ms()
@@ -71,6 +76,7 @@ class FilesTarget:
     def prepare(self, topics: Sequence[SourceTopic]) -> dict[str, Sequence[Tail] | TopicFailure]:
         self._compacted |= {topic.name for topic in topics if topic.is_compacted}
         for topic in topics:
+            self._ends[topic.name] = topic.ends
             saved = self._topics.get(topic.name)
             if saved is None or saved.topic_id != topic.topic_id or len(saved.partitions) > len(topic.ends):
                 saved = self._topics[topic.name] = SavedTopic(topic.topic_id)
@@ -108,6 +114,9 @@ class FilesTarget:
                 self._collect(piece.partition, memoryview(piece.data), piece.last)
             else:
                 self._collect_batches(piece)
+            topic, number = piece.partition
+            if piece.end == self._ends[topic][number] and piece.partition in self._next:
+                self._upload(piece.partition)
         while self._collected > _COLLECTED_BYTES:
             self._upload(max(self._next, key=lambda each: self._next[each].size))
         if self._clock.monotonic_ms() - self._saved_ms >= _PROGRESS_MS:
@@ -118,6 +127,9 @@ class FilesTarget:
         for partition in list(self._next):
             self._upload(partition)
         self._wait(0)
+        if self._unsynced and isinstance(self._store, FolderStore):
+            self._store.sync_names(self._unsynced, self._executor)
+            self._unsynced = []
         self._save_progress()
         self._saved_ms = self._clock.monotonic_ms()
         return []
@@ -157,7 +169,11 @@ class FilesTarget:
             self._folders[partition.topic] = next(self._new_folders)
         first, folder = collected.first, self._folders[partition.topic]
         file = RecordFile(folder, first.base_offset, len(data), crc32c(data), first.max_timestamp, collected.last)
-        self._uploads.append((self._executor.submit(self._store.put, file.key(partition), data), file.size))
+        key, write = file.key(partition), self._store.put
+        if isinstance(self._store, FolderStore):
+            write = self._store.add
+            self._unsynced.append(key)
+        self._uploads.append((self._executor.submit(write, key, data), file.size))
         self._uploading += file.size
         self.added_bytes += file.size
         saved = self._saved(partition)

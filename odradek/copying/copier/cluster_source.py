@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Generator, Iterable, Mapping, Sequence
 from itertools import islice
 from typing import cast
@@ -34,7 +35,9 @@ _IN_FLIGHT_BYTES = 24 << 20
 _LEAST_RESPONSE_BYTES, _MOST_RESPONSE_BYTES = 256 << 10, 4 << 20
 _PROBE_BYTES = 32 << 10
 _WINDOW = 256
-"""Partitions that are read at a time. Each costs time in every request, although few fit into a full response."""
+"""The most partitions that are read at a time. Each costs time in every request, so full responses narrow it."""
+_WINDOW_RESPONSES = 3
+"""A narrowed window has the partitions for so many full responses in each lane."""
 _WAIT_MS = 100
 
 
@@ -115,6 +118,7 @@ class _Reading:
         anchors: Anchors,
     ) -> None:
         self._client = client
+        self._response_bytes = settings.response_bytes
         self._anchors = anchors
         self._epochs = epochs
         self._failures: list[TopicFailure] = []
@@ -132,17 +136,18 @@ class _Reading:
     ) -> Generator[Sequence[Committed | TopicFailure], None, None]:
         fetcher, clock = self._fetcher, self._client.clock
         waiting = (each for each in ranges if ranges[each] and each.topic not in dropped)
-        found_ms = clock.monotonic_ms()
+        found_ms, window = clock.monotonic_ms(), _WINDOW
         try:
             while True:
                 fetcher.unassign(
                     [*fetcher.out_of_range, *(each for each in fetcher.positions if each.topic in dropped)]
                 )
-                if len(fetcher.positions) <= _WINDOW // 2:
-                    self._assign({each: ranges[each] for each in islice(waiting, _WINDOW - len(fetcher.positions))})
+                if len(fetcher.positions) <= window * 2 // 3:
+                    self._assign({each: ranges[each] for each in islice(waiting, window - len(fetcher.positions))})
                 if not fetcher.positions:
                     return
                 found = next(fetcher.read())
+                window = self._next_window(window, found)
                 if not found and fetcher.is_caught_up:
                     found = self._finish_exhausted(ranges)
                     if clock.monotonic_ms() - found_ms > self._client.failover_timeout_ms:
@@ -158,6 +163,14 @@ class _Reading:
                     found_ms = clock.monotonic_ms()
         finally:
             fetcher.close()
+
+    def _next_window(self, window: int, found: Sequence[Committed]) -> int:
+        """Return how many partitions to read at a time, after a poll has found these."""
+        size = sum(len(each.data) for each in found)
+        if 2 * size < self._response_bytes:
+            return min(2 * window, _WINDOW)
+        in_response = math.ceil(len(found) * self._response_bytes / size)
+        return min(_WINDOW_RESPONSES * in_response * _LANES * max(1, len(self._client.brokers())), _WINDOW)
 
     def _assign(self, ranges: Mapping[TopicPartition, range]) -> None:
         for partition, wanted in ranges.items():

@@ -39,7 +39,7 @@ def test_a_run_waits_for_the_results_of_its_positions(site, other, slow_worker):
     first_file = threading.Event()
     ending = threading.Thread(target=lambda: first_file.wait(60) and slow_worker.commit_transaction(30))
     ending.start()
-    with after_call(FolderStore, "put", first_file.set, containing="records/"):
+    with after_call(FolderStore, "add", first_file.set, containing="records/"):
         assert "warning" not in site.create().err
     ending.join()
     other.restore()
@@ -60,7 +60,7 @@ def test_a_later_transaction_causes_no_wait_and_no_warning(site):
     site.fill("orders", "a")
     later = []
     with after_call(
-        FolderStore, "put", lambda: later.append(open_transaction(site, "late", "orders", b"b")), "records/"
+        FolderStore, "add", lambda: later.append(open_transaction(site, "late", "orders", b"b")), "records/"
     ):
         assert site.create().err == ""
     later[0].abort_transaction(30)
@@ -221,7 +221,7 @@ def test_no_key_returns_whose_tombstone_came_and_went_during_the_first_run(site,
     for number in range(12):
         site.cluster.produce("prices", "x" * 400, key=str(number))
     site.cluster.produce("prices", None, key="tea")
-    with after_call(FolderStore, "put", lambda: erase(site, "tea"), containing="records/"):
+    with after_call(FolderStore, "add", lambda: erase(site, "tea"), containing="records/"):
         site.create()
     other.restore()
     assert b"tea" not in other.keys("prices")

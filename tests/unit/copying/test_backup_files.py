@@ -2,12 +2,14 @@
 
 import contextlib
 import json
+import os
 import random
 from concurrent.futures import Executor, Future
 from dataclasses import replace
 
 import pytest
 
+from odradek.cli.copying.places import opened_place
 from odradek.client.errors import CommandError
 from odradek.copying.backup import files_target
 from odradek.copying.backup.catalog import CATALOG, CatalogWriter, RunEntry, read_catalog, read_run
@@ -17,6 +19,7 @@ from odradek.copying.backup.files_target import FilesTarget
 from odradek.copying.backup.keeping import decide
 from odradek.copying.copier.rounds import Copier
 from odradek.log.remote.store.interface import Damaged, StoreError
+from odradek.log.remote.store.opening import open_store
 from odradek.log.tools.verify import Severity, Verifier
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.chance import SystemChance
@@ -83,6 +86,31 @@ def source_of(*names):
     for (log,) in source.topics.values():
         log.append(3)
     return source
+
+
+def test_a_folder_gets_two_syncs_for_each_partition_and_three_more_before_the_progress_is_saved(tmp_path, monkeypatch):
+    source, store, clock = (
+        ModelSource(a=[ModelLog() for _ in range(20)]),
+        open_store(tmp_path.as_uri(), {}),
+        HastyClock(),
+    )
+    for log in source.topics["a"]:
+        log.append(3)
+    store.put("other", b"")
+    synced, saved = [], []
+    monkeypatch.setattr(os, "fsync", lambda fd: synced.append(os.fstat(fd).st_ino))
+    target = FilesTarget(store, Inline(), clock, 1, {}, lambda: saved.append(sorted(synced)))
+    Copier(source, target, clock, ["a"]).catch_up()
+    needed = [tmp_path, tmp_path / "records", *(tmp_path / "records").rglob("*")]
+    assert len(needed) == 2 * 20 + 3
+    assert saved == [sorted(each.stat().st_ino for each in needed)]
+
+
+def test_the_name_of_a_new_place_is_synced(tmp_path, monkeypatch):
+    synced, place = [], tmp_path / "backup"
+    monkeypatch.setattr(os, "fsync", lambda fd: synced.append((os.fstat(fd).st_ino, place.is_dir())))
+    with opened_place(str(place), None, creates=True):
+        assert synced == [(tmp_path.stat().st_ino, True)]
 
 
 @pytest.mark.parametrize("seed", sized.seeds(100, always=[59]))

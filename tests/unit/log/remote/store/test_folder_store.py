@@ -49,6 +49,7 @@ def assert_outage(store):
         lambda: store.get("a/b"),
         lambda: store.get_range("a/b", 0, 1),
         lambda: store.put("a/b", b"x"),
+        lambda: store.add("a/b", b"x"),
         lambda: store.replace("a/b", b"x", None),
         lambda: store.replace("a/b", b"x", "version"),
         lambda: store.delete(["a/b"]),
@@ -122,6 +123,35 @@ def test_the_file_and_every_folder_above_it_are_synced(store, root, monkeypatch)
     synced.clear()
     store.get("a/b/c")
     assert synced == [(parent, True)]
+
+
+def test_added_files_are_synced_before_their_names_exist_and_each_folder_once_afterwards(store, root, monkeypatch):
+    store.put("a/b/0/other", b"x")
+    keys, synced = [f"a/b/{folder}/{file}" for folder in range(3) for file in "xy"], []
+    monkeypatch.setattr(os, "fsync", lambda fd: synced.append((os.fstat(fd).st_ino, sum(map(exists, keys)))))
+
+    def exists(key):
+        return (root / key).exists()
+
+    for key in keys:
+        store.add(key, key.encode())
+    assert synced == [((root / key).stat().st_ino, earlier) for earlier, key in enumerate(keys)]
+    synced.clear()
+    with ThreadPoolExecutor(2) as pool:
+        store.sync_names(keys, pool)
+    folders = ("", "a", "a/b", "a/b/0", "a/b/1", "a/b/2")
+    assert sorted(synced) == sorted(((root / name).stat().st_ino, len(keys)) for name in folders)
+    assert [store.get(key).data.decode() for key in keys] == keys
+
+
+def test_a_folder_that_cannot_be_synced_fails_the_added_files(store, monkeypatch):
+    def broken(_):
+        raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+    store.add("a/b", b"x")
+    monkeypatch.setattr(os, "fsync", broken)
+    with ThreadPoolExecutor(1) as pool, pytest.raises(StoreError, match=os.strerror(errno.EIO)):
+        store.sync_names(["a/b"], pool)
 
 
 def test_a_full_disk_keeps_the_old_object_and_no_temporary_file(store, root, monkeypatch):
