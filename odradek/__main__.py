@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
 
@@ -12,6 +13,7 @@ if not __package__:  # a child is run by file name, so that it uses its parent's
 
 _WRITE_PROGRAMS = (["spark", "package"], ["spark", "launcher"], ["spark", "python"])
 """Other users run what these commands write."""
+_MOVE_RECORDS = (["backup"], ["copy"], ["migrate"], ["produce"])
 
 
 def main() -> None:
@@ -45,6 +47,11 @@ def main() -> None:
         from odradek.cli.servers.server import run_for_dev
 
         sys.exit(run_for_dev(*sys.argv[2:]))
+    if sys.argv[1:2] in _MOVE_RECORDS:
+        gc.disable()
+        from odradek.cli.main import load_for_records
+
+        load_for_records(sys.argv[1])
     from odradek.cli.main import main as run
 
     run()

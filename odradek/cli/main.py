@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import gc
 import importlib
 import importlib.util
 import re
@@ -119,6 +120,20 @@ def main() -> None:
     with errors_reported():
         # On Windows click would replace patterns and variables in every argument, such as the `*` of an ACL.
         odradek.main(prog_name="odradek", standalone_mode=False, windows_expand_args=False)
+
+
+def load_for_records(name: str) -> None:
+    """Import a command that moves many megabytes, and let its process reuse the memory of its buffers.
+
+    It ends a pause of the garbage collector, which has nothing to find during imports.
+    """
+    with errors_reported():
+        from odradek.network.allocator import keep_freed_memory
+
+        importlib.import_module(COMMANDS[name][0])
+    gc.freeze()  # later collections, and those at the exit, pass over the modules
+    gc.enable()
+    keep_freed_memory()
 
 
 @contextlib.contextmanager

@@ -26,6 +26,7 @@ from odradek.reporting.plurals import counted
 
 MAX_LINE_BYTES = 64 * 1024 * 1024
 _READ_BYTES = 256 * 1024
+_LONG_LINE_BYTES = 1024
 _JSON_FIELDS = frozenset({
     "key", "value", "headers", "timestamp", "topic", "partition", "partition_count", "offset", "undecoded",
 })  # fmt: skip
@@ -95,7 +96,7 @@ class LineReader:
         data = self.read_bytes(wait_s)
         if not data and not self.is_finished:
             return []
-        lines = data.split(b"\n")
+        lines = _split_lines(data)
         if self._is_first and _BARE_RETURN.search(self._partial[-1:] + lines[0]):
             self.has_bare_returns |= b"\0" not in self._partial[:_READ_BYTES] + lines[0]
         if len(self._partial) + len(lines[0]) >= MAX_LINE_BYTES:
@@ -139,6 +140,17 @@ class LineReader:
         """What `read` has taken from the stream and not returned, for a caller that goes on with `read_bytes`."""
         rest, self._partial = bytes(self._partial), bytearray()
         return rest
+
+
+def _split_lines(data: bytes) -> list[bytes]:
+    """Split at each LF. `split` looks at one byte after another, so long lines are cut with `find`."""
+    lines, start = list[bytes](), 0
+    while (end := data.find(b"\n", start)) >= 0:
+        if end < len(lines) * _LONG_LINE_BYTES:
+            return lines + data[start:].split(b"\n")
+        lines.append(data[start:end])
+        start = end + 1
+    return [*lines, data[start:]]
 
 
 def _without_mark(line: bytes, mark: bytes, encoding: str | None) -> bytes:

@@ -23,7 +23,8 @@ from odradek.platform.chance import SystemChance
 from odradek.reporting.plurals import counted
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
-MAX_BATCH_BYTES = 512 * 1024
+MAX_BATCH_BYTES = 1_000_000
+"""It fits the default `max.message.bytes` of every Kafka."""
 CREATION_TIMEOUT_MS = 10_000
 
 _SMALL_RECORD_BYTES = 1000  # taken to fit any topic
@@ -123,20 +124,21 @@ class Sender:
         pending = self.batcher.pending[partition]
         numbers, size, data = pending.numbers, pending.writer.size, packed(pending.writer.view(), self.codec)
         times = pending.base_timestamp, pending.max_timestamp
-        self._wait()
+        self._wait(keeps_connection=bool(self._sending) and partition == self._target[1])
         self._target, self._sent_ms = (self._target[0], partition), self._clock.monotonic_ms()
         self._sending = [_Lines(data, len(numbers), self.codec, *times, numbers, size, self._split)]
         self.batcher.remove(partition)
         with self._attempt():
             self._producer.send(self._target, self._sending[:])
 
-    def _wait(self) -> None:
+    def _wait(self, *, keeps_connection: bool = False) -> None:
         with self._attempt():
             if self._dropped is not None:
                 self._dropped = None
                 self._producer.send(self._target, self._sending[:])
             self._producer.flush()
-        self._producer.close()  # a sender is never closed
+        if not keeps_connection:
+            self._producer.close()  # a sender is never closed
 
     @contextlib.contextmanager
     def _attempt(self) -> Iterator[None]:
