@@ -228,6 +228,11 @@ class LocalLog:
             self.synced = self.end
         self.changes.announce()
 
+    def drop_decisions(self) -> None:
+        """Drop the cached decisions that appends rest on, after a change of the settings or the topic id."""
+        self.segments.active.close_window()
+        self.env.revision = object()
+
     # ---- appending
 
     def append(
