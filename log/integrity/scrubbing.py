@@ -15,6 +15,7 @@ from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.names import INDEX_SUFFIX, TIME_INDEX_SUFFIX
 from odradek.log.files.seals import UNKNOWN, Seal, read_seal, sync_seals, write_seal
 from odradek.log.integrity.segment_check import Expected, ReadAt, SegmentCheck
+from odradek.log.integrity.segment_files import reopen_files, replace_indexes
 from odradek.log.partition.damage import change_damage
 from odradek.log.partition.local.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
@@ -22,6 +23,7 @@ from odradek.log.partition.producer_replay import has_transactional_batch, open_
 from odradek.log.segments.batch_scan import Broken, Intact
 from odradek.log.segments.segment import LogSegment
 from odradek.log.segments.time_index import TimestampOffset
+from odradek.log.segments.window import CLOSED
 from odradek.platform.disk import watched
 
 logger = logging.getLogger("log.integrity.scrubbing")
@@ -66,7 +68,7 @@ def scrub_in_steps(
             if _state(log, base_offset) != state:
                 return None
             if needs_roll and state.segment is log.active_segment:
-                state.segment.reopen_files()
+                reopen_files(state.segment)
                 log.roll()
         if not needs_roll:
             return check if _apply(log, state, check) else None
@@ -142,7 +144,7 @@ def _apply(log: PartitionLog, state: _State, check: SegmentCheck) -> bool:
         if is_corrected:
             logger.warning("%s: corrected the leader epochs of segment %d", log.topic_partition, base)
             log.env.files_rebuilt.mark()
-            log.active_segment.close_window()
+            log.active_segment.window = CLOSED
     return True
 
 
@@ -157,7 +159,7 @@ def _mend_empty_end(log: PartitionLog, state: _State) -> None:
         paths = segment.path, segment.offset_index.path, segment.time_index.path
         if not all(watched(os.path.exists, path) for path in paths):
             logger.warning("%s: creating the missing files of the empty segment again", segment.path)
-            segment.reopen_files()
+            reopen_files(segment)
             segment.become_active()
             fsync_directory(log.directory)
             log.env.files_rebuilt.mark()
@@ -172,7 +174,7 @@ def _mend_files(log: PartitionLog, segment: LogSegment, check: SegmentCheck) -> 
     elif not check.damage and not segment.records.dirty:
         seal = check.seal
     if check.damage or check.faults or segment.broken:
-        segment.reopen_files()
+        reopen_files(segment)
     if not check.damage:  # a good copy may have taken the place of a damaged file
         segment.records.size = check.seal.size
     if expected.has_changed_aborts:
@@ -204,7 +206,7 @@ def apply_check(segment: LogSegment, check: SegmentCheck, env: LogEnvironment) -
     for suffix, fault in check.faults.items():
         logger.warning("%s: rebuilding its %s file, which is wrong: %s", segment.path, suffix, fault)
         env.files_rebuilt.mark()
-    segment.replace_indexes(check.rebuilt)
+    replace_indexes(segment, check.rebuilt)
     segment.broken, seal = check.broken or (), check.expected.seal
     if check.damage and seal is not None and seal.max_timestamp > segment.max_timestamp.timestamp:
         segment.max_timestamp = TimestampOffset(seal.max_timestamp, check.expected.offsets.stop - 1)

@@ -10,6 +10,7 @@ from odradek.log.files.checkpoint import CheckpointFile
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, EpochEntry, LeaderEpochCache
 from odradek.log.partition.local.access import LogAccess
 from odradek.log.partition.start.owner import StartOwner
+from odradek.log.segments.window import CLOSED
 
 
 class EpochFile:
@@ -27,7 +28,7 @@ class EpochFile:
         cache.defer = self._on_change
 
     def _on_change(self) -> None:
-        self._access.local.segments.active.close_window()
+        self._access.local.segments.active.window = CLOSED
         if self._cache.is_urgent:
             self._access.write_soon("leader-epoch-cache-flush", self.store)
         else:

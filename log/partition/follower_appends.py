@@ -18,6 +18,7 @@ from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import CONTROL_MASK, MAX_INT32, TRANSACTIONAL_MASK, RecordBatch
 from odradek.log.records.validation.appends import Produced
 from odradek.log.segments.segment import MAX_RELATIVE_OFFSET
+from odradek.log.segments.window import CLOSED
 
 logger = logging.getLogger("log.partition.follower_appends")
 
@@ -35,7 +36,7 @@ def forget_epochs(local: LocalLog, epochs: LeaderEpochCache) -> None:
             "%s: clearing the leader epoch cache because a batch uses an old message format", local.topic_partition
         )
         epochs.clear()
-        local.segments.active.close_window()
+        local.segments.active.window = CLOSED
 
 
 def base_for_roll(local: LocalLog, info: LogAppendInfo, is_old: bool) -> int:

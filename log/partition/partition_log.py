@@ -58,6 +58,7 @@ from odradek.log.records.checked import CheckedBatch
 from odradek.log.records.validation.appends import Produced, scan_replicated
 from odradek.log.segments.segment import LogSegment
 from odradek.log.segments.txn_index import AbortedTxn
+from odradek.log.segments.window import window_of
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import watched
@@ -165,7 +166,7 @@ class PartitionLog:
                     f"{self.topic_partition}: the batches ({size} bytes) exceed segment.bytes ({config.segment_bytes})"
                 )
             segment = self.roll(local.end.message_offset)
-        segment.open_window(leader_epoch)
+        segment.window = window_of(segment, leader_epoch)
         return segment
 
     # ---- appending as a follower

@@ -2,25 +2,26 @@
 
 Every offset in a segment is >= its base offset and less than the next segment's. Changes happen under the log's lock;
 reads may come from any thread at any time.
+
+This is Kafka's `LogSegment`. Odradek's additions keep a value on the segment and have their logic elsewhere: known
+damage in `broken.py`, and the caches in `window.py`, `recent_positions.py` and `checked.py`.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from operator import gt
 
-from odradek.log.config import MAX_INT64, LogConfig
+from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
-from odradek.log.files.checkpoint import replace_file
 from odradek.log.files.file_range import LogFileRange, MemoryRange
 from odradek.log.files.handles import unlink_if_exists
 from odradek.log.files.names import (
     INDEX_SUFFIX,
-    INDEX_SUFFIXES,
     LOG_SUFFIX,
     TIME_INDEX_SUFFIX,
     TXN_INDEX_SUFFIX,
@@ -30,22 +31,19 @@ from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.log.files.read_errors import read_at
 from odradek.log.records.batch import HEADER_SIZE, MAGIC_OFFSET
 from odradek.log.records.headers import BatchHeader
-from odradek.log.segments.batch_scan import Intact, intact_in
+from odradek.log.segments.broken import batches_from, check_around, intact_size_below
 from odradek.log.segments.checked import CheckedRanges
 from odradek.log.segments.file_records import FileRecords
 from odradek.log.segments.offset_index import OffsetIndex
+from odradek.log.segments.recent_positions import NO_POSITIONS, with_position
 from odradek.log.segments.time_index import TimeIndex, TimestampOffset
 from odradek.log.segments.txn_index import AbortedTxn, TransactionIndex
+from odradek.log.segments.window import CLOSED
 from odradek.platform.disk import watched
 from odradek.platform.traced_lock import TracedLock
 
 MAX_RELATIVE_OFFSET = 0x7FFFFFFF
-_RECENT_POSITIONS = 64
 _new = tuple.__new__  # a third of the time of a named tuple's constructor
-
-_Window = tuple[int | None, int, int, int]
-"""A leader epoch, and the size, timestamp and offset up to which its appends need nothing but the write."""
-_CLOSED: _Window = None, -1, -2, -1
 
 
 class SegmentOffsetOverflowError(LogError):
@@ -80,7 +78,6 @@ class LogSegment:
         "_empty_ms",
         "_first_write_ms",
         "_max_timestamp",
-        "_recent",
         "_rolling_timestamp",
         "_suffix",
         "base_offset",
@@ -93,6 +90,7 @@ class LogSegment:
         "is_being_replaced",
         "jitter_ms",
         "offset_index",
+        "recent",
         "records",
         "time_index",
         "txn_index",
@@ -141,9 +139,9 @@ class LogSegment:
         # Lock-free: estimates, each replaced in one step.
         self._empty_ms = 0 if self.records.size else created_ms
         self._first_write_ms: int | None = None
-        # Lock-free: written under the log's lock, looked up by readers in one step. None while there is none.
-        self._recent: dict[int, int] | None = None
-        self.window = _CLOSED
+        self.recent = NO_POSITIONS
+        """Lock-free: see `RecentPositions`."""
+        self.window = CLOSED
 
     # ---- facts
 
@@ -175,6 +173,10 @@ class LogSegment:
     @max_timestamp.setter
     def max_timestamp(self, value: TimestampOffset) -> None:
         self._max_timestamp = value
+
+    def forget_max_timestamp(self) -> None:
+        """Take `max_timestamp` from the time index again."""
+        self._max_timestamp = None
 
     @property
     def largest_timestamp(self) -> int:
@@ -239,6 +241,10 @@ class LogSegment:
         """Whether an offset does not fit 31 bits relative to the base: the segment must be split at load."""
         return self.read_next_offset() - 1 - self.base_offset > MAX_RELATIVE_OFFSET
 
+    @property
+    def last_indexable_offset(self) -> int:
+        return self.base_offset + MAX_RELATIVE_OFFSET
+
     def can_convert(self, offset: int) -> bool:
         return 0 <= offset - self.base_offset <= MAX_RELATIVE_OFFSET
 
@@ -251,35 +257,18 @@ class LogSegment:
         if current > 0:
             first = self.load_first_batch_timestamp()
             waited = max_timestamp - first if first >= 0 else now_ms - self.created_ms
-            if waited > self._max_age_ms():
+            if waited > self.max_age_ms():
                 return True
-        return self._free_entries() <= 0 or not self.can_convert(last_offset)
+        return self.free_entries() <= 0 or not self.can_convert(last_offset)
 
-    def _max_age_ms(self) -> int:
+    def max_age_ms(self) -> int:
+        """The age at which the segment rolls."""
         return self.config.max_segment_ms - self.jitter_ms
 
-    def _free_entries(self) -> int:
+    def free_entries(self) -> int:
         """How many more writes may get an index entry. The time index keeps a slot for its closing entry."""
         offsets, times = self.offset_index, self.time_index
         return min(offsets.max_entries - offsets.entries, times.max_entries - 1 - times.entries)
-
-    def open_window(self, leader_epoch: int) -> None:
-        """Work out how far `should_roll` stays false. The window stays closed where each batch needs a look.
-
-        That is in an empty segment, whose age counts from the timestamp of its first write; in one that ages by the
-        clock; and where batches do not share writes.
-        """
-        config, first = self.config, self.load_first_batch_timestamp()
-        if first < 0 or not config.is_served_together:
-            self.window = _CLOSED
-            return
-        indexable = self.records.size + (self._free_entries() - 1) * (config.index_interval_bytes + 1)
-        size, timestamp = min(config.segment_bytes, indexable), first + self._max_age_ms()
-        self.window = leader_epoch, size, timestamp, self.base_offset + MAX_RELATIVE_OFFSET
-
-    def close_window(self) -> None:
-        """Drop the result of `open_window`, because something that it rests on has changed."""
-        self.window = _CLOSED
 
     # ---- appending
 
@@ -312,12 +301,7 @@ class LogSegment:
         if position == 0:
             self._rolling_timestamp = max_timestamp
         self.bytes_since_last_index_entry += len(records)
-        # A reader at the tail asks for an offset where an append or the log ends: no search for it.
-        recent = self._recent
-        if recent is None or len(recent) >= _RECENT_POSITIONS:
-            # The odd reader has to search; evicting one by one would cost every append.
-            recent = self._recent = {}
-        recent[first_offset] = position
+        self.recent = with_position(self.recent, first_offset, position)
         return position
 
     def _index(self, last_offset: int, position: int, largest: TimestampOffset) -> None:
@@ -337,8 +321,7 @@ class LogSegment:
 
         Raises `CorruptRecordError` if damage, and not compaction, is the reason that no batch has the offset.
         """
-        recent = self._recent
-        if recent is not None and (position := recent.get(offset)) is not None:
+        if (position := self.recent.get(offset)) is not None:
             return position
         found = self._search(offset)
         return None if found is None else found.position
@@ -346,48 +329,15 @@ class LogSegment:
     def _search(self, offset: int, start: int | None = None) -> BatchHeader | None:
         size, found = self.records.size, self.translate_offset(offset, start)
         if found is None or found.offset > offset:
-            self.check_around(offset, size if found is None else found.position)
+            check_around(self, offset, size if found is None else found.position)
         return found
-
-    def check_around(self, offset: int, position: int) -> None:
-        """A search for `offset` has ended at `position`: the batches before it and the one after must be in order.
-
-        The walk starts one index entry earlier than the search, whose own entry may be wrong. Raises
-        `CorruptRecordError`.
-        """
-        intact = self.intact_around(max(position - 1, 0) if position == self.size else position)
-        start = max(self.offset_index.back_from(offset, 1)[0].position, intact.start)
-        walk = partial(self.records.check_order, start, position + 1, intact.stop, range(self.base_offset, MAX_INT64))
-        walk(MAX_INT64)
-        if walk(offset)[0] != position:
-            raise CorruptRecordError(f"{self.path} is damaged, or its index is wrong, near offset {offset}")
 
     def size_below(self, offset: int) -> int:
         """What a truncation to `offset` keeps. It never ends in damaged bytes."""
         if self.broken:
-            return max((each.end for each in self._intact() if each.batch.last_offset < offset), default=0)
+            return intact_size_below(self, offset)
         found = self.translate_offset(offset)
         return self.size if found is None else found.position
-
-    def _batches_from(self, position: int) -> Iterator[memoryview]:
-        """Yield the batches from `position` on.
-
-        In a damaged segment, it yields all intact ones, and some may then come twice.
-        """
-        if not self.broken:
-            with suppress(CorruptRecordError):
-                yield from (data for _, data in self.records.batches(position, read_bytes=65536))
-                return
-        yield from (each.batch.view for each in self._intact())
-
-    def _intact(self) -> Iterator[Intact]:
-        batches = intact_in(self.records, self.base_offset)
-        return (each for each in batches if not any(each.position in positions for positions in self.broken))
-
-    def intact_around(self, position: int) -> range:
-        """The positions between the known damage before and after `position`."""
-        start = max((each.stop for each in self.broken if each.stop <= position), default=0)
-        return range(start, min([self.size, *(each.start for each in self.broken if each.stop > position)]))
 
     def translate_offset(self, offset: int, start: int | None = None) -> BatchHeader | None:
         """The first batch whose last offset is >= `offset`: a short scan from `start`, where the index points."""
@@ -407,8 +357,8 @@ class LogSegment:
         With `min_one_message` the first batch is whole even if it is larger than `max_size`. None if the segment ends
         before `start_offset`. A caller that has looked that up in the index gives the position as `start`.
         """
-        recent, first = self._recent, None
-        if recent is None or (position := recent.get(start_offset)) is None:
+        first = None
+        if (position := self.recent.get(start_offset)) is None:
             if (first := self._search(start_offset, start)) is None:
                 return None
             position = first.position
@@ -445,7 +395,7 @@ class LogSegment:
         self.time_index.truncate_to(offset)
         self.txn_index.truncate_to(offset)
         self.become_active()  # more entries will come
-        self._recent, self.window = None, _CLOSED
+        self.recent, self.window = NO_POSITIONS, CLOSED
         cut = self.records.truncate(position) if position < self.size else 0
         self.checked = CheckedRanges()
         self.broken = [each for each in self.broken if each.start < self.size]
@@ -459,7 +409,7 @@ class LogSegment:
         """The largest timestamp after a truncation: the index's last entry, or a batch behind it."""
         largest = self.time_index.last_entry()
         start = self.offset_index.lookup(largest.offset).position
-        for data in self._batches_from(start):
+        for data in batches_from(self, start):
             timestamp = _max_timestamp_of(data)
             if timestamp > largest.timestamp:
                 largest = TimestampOffset(timestamp, _last_offset_of(data))
@@ -470,7 +420,7 @@ class LogSegment:
         self.offset_index.reset()
         self.time_index.reset()
         self.txn_index.reset()
-        self._recent, self.window = None, _CLOSED
+        self.recent, self.window = NO_POSITIONS, CLOSED
 
     def finish_recovery(self, size: int, largest: TimestampOffset) -> None:
         """The first `size` bytes are good and `largest` is their largest timestamp: cut log and indexes."""
@@ -503,26 +453,6 @@ class LogSegment:
         if ends_in_zeros and (self.time_index.entries > 1 or self.load_first_batch_timestamp() != 0):
             raise CorruptIndexError(f"{self.time_index.path} holds zeros instead of entries")
 
-    def reopen_files(self) -> None:
-        """After a file was found missing, shorter or replaced: use what its name leads to, or an empty one."""
-        self.records.reopen()
-        self.offset_index.reopen()
-        self.time_index.reopen()
-        self._recent, self.checked = None, CheckedRanges()
-
-    def replace_indexes(self, contents: Mapping[str, bytes]) -> None:
-        """Give indexes of a closed segment, named by their suffixes, a new content. Each is replaced atomically.
-
-        The transaction index comes first: if a crash leaves another unfinished, the next start notices that.
-        """
-        indexes: list[OffsetIndex | TimeIndex | TransactionIndex] = [self.offset_index, self.time_index, self.txn_index]
-        for suffix, index in zip(INDEX_SUFFIXES[::-1], indexes[::-1], strict=True):
-            if suffix in contents:
-                replace_file(index.path, contents[suffix])
-                index.reopen()
-        if TIME_INDEX_SUFFIX in contents:
-            self._max_timestamp = None
-
     def become_active(self) -> None:
         """Appends will come: preallocate the indexes."""
         self.offset_index.grow_to_maximum()
@@ -534,7 +464,7 @@ class LogSegment:
         self.offset_index.seal()
         self.time_index.seal()
         self.records.trim()
-        self._recent, self.window = None, _CLOSED
+        self.recent, self.window = NO_POSITIONS, CLOSED
 
     def add_closing_time_entry(self) -> None:
         """The last entry of the time index becomes the segment's largest timestamp."""
@@ -556,7 +486,7 @@ class LogSegment:
 
         The log is fsynced unless it is blank.
         """
-        self.window, self.checked = _CLOSED, CheckedRanges()
+        self.window, self.checked = CLOSED, CheckedRanges()
         if self._max_timestamp is not None:
             self.add_closing_time_entry()
         self.offset_index.close()
@@ -570,7 +500,7 @@ class LogSegment:
 
     def close_handles(self) -> None:
         """Let go of all files without touching them."""
-        self.window, self.checked = _CLOSED, CheckedRanges()
+        self.window, self.checked = CLOSED, CheckedRanges()
         self.offset_index.close_handles()
         self.time_index.close_handles()
         self.records.close()

@@ -35,6 +35,7 @@ from odradek.log.segments.collection import LogSegments
 from odradek.log.segments.offset_index import OffsetPosition
 from odradek.log.segments.segment import LogSegment, delete_segment_files
 from odradek.log.segments.txn_index import AbortedTxn
+from odradek.log.segments.window import CLOSED
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import watched
 from odradek.platform.files import HeldError, remove_tree, waiting_at_most
@@ -230,7 +231,7 @@ class LocalLog:
 
     def drop_decisions(self) -> None:
         """Drop the cached decisions that appends rest on, after a change of the settings or the topic id."""
-        self.segments.active.close_window()
+        self.segments.active.window = CLOSED
         self.env.revision = object()
 
     # ---- appending

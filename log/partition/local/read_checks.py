@@ -27,6 +27,7 @@ from odradek.log.files.file_range import OpenFile
 from odradek.log.partition.local.fetch_data import EMPTY_RANGE, FetchDataInfo
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.log.segments.batch_scan import LARGE_BYTES, EpochAt
+from odradek.log.segments.broken import check_around, intact_around
 from odradek.log.segments.checked import VALID_NS, Checked, CheckedRanges
 from odradek.log.segments.header_checks import check_batches
 from odradek.log.segments.segment import LogSegment, SegmentRead
@@ -175,7 +176,7 @@ class CheckedRead:
         segment, start, (size, end_offset) = self.segment, positions.start, self.end
         if known is None or known.positions.stop != start:
             known = Checked(range(self.offset, self.offset), range(start, start), 0, self.now_ns + VALID_NS)
-        size = min(size, segment.intact_around(start).stop if segment.broken else segment.size)
+        size = min(size, intact_around(segment, start).stop if segment.broken else segment.size)
         offsets, epoch_at = range(known.offsets.stop, end_offset), None if segment.has_odd_epochs else self.epoch_at
         check = partial(check_batches, file, range(start, size), offsets, self.stop, epoch_at)
         with ranges.running(positions):
@@ -183,7 +184,7 @@ class CheckedRead:
                 check(start + 1, checksums=False)
             walked = check(positions.stop, checksums=True)
             if walked.has_gap:  # or the first batch's offset is too low, which only the one before it shows
-                segment.check_around(offsets.start, start)
+                check_around(segment, offsets.start, start)
             if (until := min(walked.position, positions.stop)) == start:
                 raise CorruptRecordError(f"{segment.path} is damaged at offset {self.stop}")
             if whole := range(known.positions.start, walked.whole_position):

@@ -38,7 +38,7 @@ from odradek.log.producers.entry import ProducerAppendInfo, ProducerStateEntry
 from odradek.log.producers.state import ProducerStateManager
 from odradek.log.segments.file_records import FileRecords
 from odradek.log.segments.index_file import IndexFile
-from odradek.log.segments.segment import LogSegment
+from odradek.log.segments.window import window_of
 from odradek.network.protocol.errors import ErrorCode
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.planted import Mutant, MutantSurvived, Patch, Plant
@@ -70,14 +70,11 @@ def a_flush_syncs_nothing(patch: Patch) -> None:
 
 @mutation(Invariant.KEPT_DECISIONS, THREE_BROKERS)
 def a_window_outlasts_its_segment(patch: Patch) -> None:
-    open_window = LogSegment.open_window
+    def wider(segment: Any, leader_epoch: int) -> Any:
+        epoch, size, *others = window_of(segment, leader_epoch)
+        return epoch, 2 * size, *others
 
-    def wider(segment: Any, leader_epoch: int) -> None:
-        open_window(segment, leader_epoch)
-        epoch, size, *others = segment.window
-        segment.window = epoch, 2 * size, *others
-
-    patch.setattr(LogSegment, "open_window", wider)
+    patch.setattr(partition_log, "window_of", wider)
 
 
 @mutation(Invariant.IDEMPOTENCE, ONE_BROKER)

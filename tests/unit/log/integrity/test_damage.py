@@ -14,6 +14,7 @@ from odradek.log.deletion.retention import delete_old_segments
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.damage_file import Damage
 from odradek.log.integrity.scrubbing import inspect_segment, scrub_segment
+from odradek.log.integrity.segment_files import reopen_files
 from odradek.log.management.splice import holes_of, record_loss
 from odradek.log.partition.damage import damage_of, report_damage
 from odradek.log.partition.local.fetch_data import FetchIsolation
@@ -367,5 +368,5 @@ def test_the_disk_watch_sees_the_reads_that_a_cut_makes_under_the_lock(log, monk
     if suffix == ".log":
         inspect_segment(log, 0)
     else:
-        segment.reopen_files()
+        reopen_files(segment)
     assert os.path.realpath(Path(segment.path).with_suffix(suffix)) in set(map(os.path.realpath, reads))

@@ -20,6 +20,7 @@ from odradek.log.records.batch import MAX_INT32, RecordBatch
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.segments import file_records
+from odradek.log.segments.window import CLOSED
 from tests import sized
 from tests.support.appends import append_as_leader, append_run, checked
 from tests.unit.log.harness import Harness, append, batch, contents, segment_bases
@@ -139,7 +140,7 @@ def test_the_window_changes_nothing_whatever_happens_between_appends(tmp_path, s
             for log in logs:
                 event(log, drawn)
         data, epoch = producers.batch(), turn // 100
-        closed.active_segment.close_window()
+        closed.active_segment.window = CLOSED
         first, second = (outcome_of(partial(append_as_leader, log, data, epoch)) for log in logs)
         assert first == second
         assert kept.leader_epoch_cache.entries == closed.leader_epoch_cache.entries
