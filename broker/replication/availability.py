@@ -125,7 +125,12 @@ class Busy(Exception):
 def lock_for_read(partition: Partition, *, is_follower: bool) -> None:
     """Take the partition's lock. Raises `Busy` for a follower, whose fetch serves other log directories too."""
     while not partition.lock.take(HUNG_MS / 1000):
-        if is_follower and (log := partition.log) is not None and log.env.disks.has_several and log.env.disks.is_slow:
+        if (
+            is_follower
+            and (log := partition.log) is not None
+            and log.env.disks.has_several
+            and log.env.disks.is_dragging
+        ):
             raise Busy
 
 
@@ -136,7 +141,7 @@ def is_free(partition: Partition) -> bool:
 
 
 def can_follow(partition: Partition, *, has_records: bool) -> bool:
-    """Whether a fetcher, which serves other partitions too, can apply a response without waiting for a slow call."""
+    """Whether a fetcher, which serves other partitions too, can apply a response and wait for no dragging call."""
     log = partition.log
     # The first append waits for the sync of the topic id.
     if log is not None and has_records and log.metadata_file.is_dirty:

@@ -131,9 +131,9 @@ class LeaderAppender:
             if write.guards or write.transaction_version:
                 _add_transaction(write, runs)
         availability = self.availability
-        fence, slow_checks = availability.fence, availability.disks.slow_checks
+        fence, dragging_checks = availability.fence, availability.disks.dragging_checks
         for target, run in runs.items():
-            if is_given_up is not None and availability.disks.slow_checks != slow_checks and is_given_up():
+            if is_given_up is not None and availability.disks.dragging_checks != dragging_checks and is_given_up():
                 run.fail(ApiError(ErrorCode.REQUEST_TIMED_OUT))
                 self._count_each(target.tp, run)
             else:

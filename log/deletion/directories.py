@@ -66,7 +66,7 @@ class DeletionQueue:
         self.add(log)
 
     def free_name(self, name: str) -> None:
-        """Wait until no retired log has a directory of this name. The wait counts as a slow call of that disk."""
+        """Wait until no retired log has a directory of this name. The wait counts as a dragging call of that disk."""
 
         def rename(_: str) -> None:
             self._rename(log)

@@ -2,15 +2,16 @@
 
 | A directory is | while |
 |---|---|
-| slow | any call on it has lasted `SLOW_MS` |
-| blocked | a slow call has stopped an event loop or a handler pool |
+| dragging | any call on it has lasted `DRAGGING_MS` |
+| blocked | a dragging call has stopped an event loop or a handler pool |
 | stalled | a client or a follower has waited the configured timeout for a call |
 | late | work that a caller has stopped waiting for, such as a change of role, is unfinished |
 | full | its free space has fallen below the reserve, and is not yet clearly above it: see `space.py` |
 | exhausted | it is full, and so little of the reserve is left that the coordinators must stop too |
 | failed | the broker has not restarted since an I/O error |
 
-So slow background work and a slow read of old records change nothing for producers and other consumers.
+So background work or a read of old records that drags changes nothing for producers and other consumers. A *slow*
+disk is another matter: `sync_speed.py` judges that by the speed of its syncs.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 CHECK_MS: Final = 100
-SLOW_MS: Final = 200
+DRAGGING_MS: Final = 200
 HUNG_MS: Final = 1_000
 """From this age on, a call does not keep a request from the partitions of other directories."""
 READERS: Final = 16
@@ -29,12 +30,12 @@ MAX_LATE_KEYS: Final = 100_000
 
 
 class State(NamedTuple):
-    slow_ms: int = 0
-    """The age of the oldest slow call."""
-    slowest: str = ""
-    """A description of the slow call that somebody has waited for longest, or else of the oldest."""
+    dragging_ms: int = 0
+    """The age of the oldest dragging call."""
+    worst_call: str = ""
+    """A description of the dragging call that somebody has waited for longest, or else of the oldest."""
     waited_ms: int = 0
-    """The longest time that a client or a follower has waited for one of the slow calls."""
+    """The longest time that a client or a follower has waited for one of the dragging calls."""
     hung_reads: int = 0
     """The number of reads that somebody has waited `HUNG_MS` for."""
     is_blocked: bool = False
@@ -110,7 +111,7 @@ def _follow(state: State, _: bool) -> Admission:
 def _background(state: State, _: bool) -> Admission:
     if state.is_blocked or state.is_stalled or state.late_work or state.has_failed:
         return REFUSE
-    return WAIT if state.slow_ms else GO
+    return WAIT if state.dragging_ms else GO
 
 
 def _change(state: State, _: bool) -> Admission:

@@ -15,7 +15,7 @@ from enum import Enum
 from functools import partial
 from typing import Any, Final, cast
 
-from odradek.log.directory.admission import CHECK_MS, GO, HEALTHY, HUNG_MS, READERS, RULES, SLOW_MS, Admission, Use
+from odradek.log.directory.admission import CHECK_MS, DRAGGING_MS, GO, HEALTHY, HUNG_MS, READERS, RULES, Admission, Use
 from odradek.log.directory.files import DirectoryFiles
 from odradek.log.directory.sync_speed import SyncHistory
 from odradek.platform.disk import awaited, watched
@@ -62,7 +62,7 @@ class Lane(Enum):
     URGENT = "urgent"
     """Work that a follower needs, and asks for until it is done."""
     BACKGROUND = "background"
-    """Work that runs on the caller's thread unless the directory is slow."""
+    """Work that runs on the caller's thread unless the directory is dragging."""
 
 
 def _executors(name: str, workers: Workers | None) -> dict[Lane, ThreadExecutor]:
@@ -82,8 +82,8 @@ class Surroundings:
     def __init__(self, clock: Clock) -> None:
         self.clock = clock
         self.changed = threading.Condition()
-        self.is_slow = False
-        """Whether any of the directories is slow. Lock-free: a hint."""
+        self.is_dragging = False
+        """Whether any of the directories is dragging. Lock-free: a hint."""
 
     def note_change(self) -> None:
         """Take note that a directory begins or ceases to be blocked or stalled, or to owe late work.
@@ -174,7 +174,7 @@ class LogDir(DirectoryFiles):
         before, after = self.state, self.state._replace(**fields)
         self.state = HEALTHY if after == HEALTHY else after
         if after.is_blocked and not before.is_blocked:
-            self._blocks.append((self._surroundings.clock.monotonic_ms(), after.slow_ms))
+            self._blocks.append((self._surroundings.clock.monotonic_ms(), after.dragging_ms))
         if any(getattr(before, name) != getattr(after, name) for name in ("is_blocked", "is_stalled", "late_work")):
             self._surroundings.note_change()
 
@@ -201,7 +201,7 @@ class LogDir(DirectoryFiles):
         A directory still responds while it is blocked for a moment, or while only a deletion hangs.
         """
         state, found = self.state, list[fs.statvfs_result]()
-        keeps_clients_waiting = (state.is_blocked or state.is_stalled) and state.slow_ms >= HUNG_MS
+        keeps_clients_waiting = (state.is_blocked or state.is_stalled) and state.dragging_ms >= HUNG_MS
         if keeps_clients_waiting or self._late[Lane.CHANGE] or self._late[Lane.PROBE]:
             return None
         return found[0] if self.submit(Lane.PROBE, lambda: found.append(watched(fs.statvfs, self.path))) else None
@@ -220,7 +220,7 @@ class LogDir(DirectoryFiles):
         it is done, and `then` follows it. In the lanes that drop repeated work, the `keys` identify the work.
         """
         match lane:
-            case Lane.BACKGROUND if not self.state.slow_ms:
+            case Lane.BACKGROUND if not self.state.dragging_ms:
                 work()
                 return True
             case Lane.READ | Lane.CHANGE | Lane.DELETE | Lane.PROBE if not self._has_threads:
@@ -284,8 +284,9 @@ class LogDir(DirectoryFiles):
             while not job.is_done:
                 waited_ms = shared.clock.monotonic_ms() - began_ms
                 is_behind = job.lane is not Lane.PROBE and self._late[Lane.CHANGE] + self._late[Lane.DELETE] > 0
-                is_slow = self.state.slow_ms >= _PATIENCE_MS and (is_behind or waited_ms >= SLOW_MS)
-                if is_slow or (shared.is_slow and waited_ms >= 2 * _PATIENCE_MS):  # it may need another directory too
+                is_dragging = self.state.dragging_ms >= _PATIENCE_MS and (is_behind or waited_ms >= DRAGGING_MS)
+                # The job may need another directory too.
+                if is_dragging or (shared.is_dragging and waited_ms >= 2 * _PATIENCE_MS):
                     job.is_late = True
                     self._count_late(job, 1)
                     return False

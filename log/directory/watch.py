@@ -1,6 +1,6 @@
 """Looks at the system calls in progress, and sets the state of each log directory: see `admission.py`.
 
-Time is counted in checks, so a process that was suspended finds nothing slow when it resumes.
+Time is counted in checks, so a process that was suspended finds nothing dragging when it resumes.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from odradek.log.directory.admission import CHECK_MS, HUNG_MS, SLOW_MS
+from odradek.log.directory.admission import CHECK_MS, DRAGGING_MS, HUNG_MS
 from odradek.log.directory.log_dir import Lane, LogDir, Surroundings
 from odradek.log.directory.reserves import Reserves
 from odradek.platform.disk import AWAITED, CALLS, Block, path_of
@@ -39,13 +39,13 @@ class _Call:
     """For how much of its age a client or a follower has waited."""
     path: str = ""
     directory: LogDir | None = None
-    """The directory is looked up once the call is slow."""
+    """The directory is looked up once the call is dragging."""
     blocks: bool = False
     """Whether a stuck thread of an event loop or a handler pool makes this call, or waits behind it."""
 
 
 class DiskWatch(Surroundings):
-    """The log directories of a broker, by path. Until `start`, none is ever slow.
+    """The log directories of a broker, by path. Until `start`, none is ever dragging.
 
     Thread-safe. The flags are lock-free.
     """
@@ -55,15 +55,15 @@ class DiskWatch(Surroundings):
         self.is_blocking = False
         """Whether a directory is blocked or late. Otherwise all appends and reads are admitted, so a hot path may look
         at this flag to save the call."""
-        self.slow_checks = 0
-        """How many checks have found a directory slow. Work that sees this change may have waited for a disk."""
+        self.dragging_checks = 0
+        """How many checks have found a directory dragging. Work that sees this change may have waited for a disk."""
         self.has_several = False
         self.reserves = Reserves(self)
         self.coordinators_topics: frozenset[str] = frozenset()
         self.directories: list[LogDir] = []
         """The directories that are watched."""
         self.crews: list[Callable[[Block | None], None]] = []
-        """Called at every check, with None while no directory is slow. They replace stuck threads and must not wait."""
+        """Called at every check, with None while no directory drags. They replace stuck threads and must not wait."""
         self.on_blocking: Callable[[bool], None] = lambda is_blocking: None
         """Gets each new value of `is_blocking` at once, under the lock `changed`."""
         self.on_change: Work = lambda: None
@@ -108,13 +108,13 @@ class DiskWatch(Surroundings):
     @property
     def has_hung_call(self) -> bool:
         """Whether a call has lasted the timeout, although perhaps nobody waits for it."""
-        return any(each.state.slow_ms >= max(self._timeout_ms, 1) for each in self.directories)
+        return any(each.state.dragging_ms >= max(self._timeout_ms, 1) for each in self.directories)
 
     def troubles(self, *, are_stalled: bool) -> list[str]:
         """The stalled directories, or those that are only blocked, each with its call."""
         states = ((each.path, each.state) for each in self.directories)
         wanted = ((path, it) for path, it in states if it.is_stalled == are_stalled and (are_stalled or it.is_blocked))
-        return [f"{path}: {state.slowest}" for path, state in wanted]
+        return [f"{path}: {state.worst_call}" for path, state in wanted]
 
     def is_pressed(self, path: str, topic: str) -> bool:
         """Whether a log is a coordinator's on a full disk, which goes on growing and must free its space soon."""
@@ -135,24 +135,24 @@ class DiskWatch(Surroundings):
     # ---- locks
 
     def is_free(self, *locks: TracedLock) -> bool:
-        """Wait until each lock has been free. Returns False if one stays taken while a directory is slow."""
+        """Wait until each lock has been free. Returns False if one stays taken while a directory is dragging."""
         for lock in locks:
             while not lock.acquire(timeout=CHECK_MS / 1000):
-                if self.is_slow:
+                if self.is_dragging:
                     return False
             lock.release()
         return True
 
     def holds_up(self, lock: TracedLock) -> bool:
-        """Whether the thread that has this lock is making a slow call, or waits behind one. This does not wait."""
-        if not self.is_slow or (holder := lock.holder()) is None:
+        """Whether the thread that has this lock is making a dragging call, or waits behind one. This does not wait."""
+        if not self.is_dragging or (holder := lock.holder()) is None:
             return False
         first = first_in_line(holder)
         with self.changed:
             return any(call.directory and call.thread == first for call in self._calls.values())
 
     def when_free(self, path: str, work: Work, *locks: TracedLock) -> None:
-        """Do work that will take these locks: here, or later in the directory at `path` if a slow call keeps one.
+        """Do work that will take these locks: here, or later in the directory at `path` if a dragging call keeps one.
 
         All work with the same first lock is done in order, and waits for no other lock.
         """
@@ -182,11 +182,11 @@ class DiskWatch(Surroundings):
     def check(self) -> float:
         with self.changed:
             self._age_calls()
-            self.is_slow = any(call.directory for call in self._calls.values())
-            self.slow_checks += self.is_slow
+            self.is_dragging = any(call.directory for call in self._calls.values())
+            self.dragging_checks += self.is_dragging
             self._blockers = set()
         for crew in self.crews:
-            crew(self.block if self.is_slow else None)
+            crew(self.block if self.is_dragging else None)
         with self.changed:
             for call in self._calls.values():
                 call.blocks &= call.thread in self._blockers
@@ -195,7 +195,7 @@ class DiskWatch(Surroundings):
             has_changed, self._has_changed = self._has_changed, False
         if has_changed:
             self.on_change()
-        is_amiss = self.is_slow or self.is_blocking
+        is_amiss = self.is_dragging or self.is_blocking
         if is_amiss or self._was_amiss:
             for listener in self.listeners:
                 listener()
@@ -215,7 +215,7 @@ class DiskWatch(Surroundings):
                 call.waited_ms = call.age_ms
             else:
                 call.waited_ms = min(call.waited_ms + CHECK_MS, call.age_ms) if thread in in_the_way else 0
-            if call.age_ms == SLOW_MS:
+            if call.age_ms == DRAGGING_MS:
                 call.path = path_of(target)
                 owners = (each for each in self.directories if (call.path + os.sep).startswith(each.prefixes))
                 call.directory = next(owners, None) if key in CALLS else None  # or the descriptor may be another's
@@ -227,7 +227,8 @@ class DiskWatch(Surroundings):
     def block(self, threads: Collection[int | None]) -> None:
         """Mark as blocked the directories in whose calls these threads hang, or behind whose calls they wait.
 
-        This is a `Block`. A thread that neither makes a slow call nor waits behind one is merely busy, and blocks none.
+        This is a `Block`. A thread that neither makes a dragging call nor waits behind one is merely busy, and blocks
+        none.
         """
         with self.changed:
             self._blockers.update(first_in_line(thread) for thread in threads if thread is not None)
@@ -239,16 +240,16 @@ class DiskWatch(Surroundings):
         for directory in self.directories:
             before = directory.state
             calls = [call for call in self._calls.values() if call.directory is directory]
-            if not (calls or before.slow_ms):
+            if not (calls or before.dragging_ms):
                 continue
             self._set_state(directory, calls)
             state = directory.state
             if state.is_blocked and not before.is_blocked:
                 logger.warning(
-                    "log directory %s does not respond, so its requests wait: %s", directory.path, state.slowest
+                    "log directory %s does not respond, so its requests wait: %s", directory.path, state.worst_call
                 )
             if state.is_stalled and not before.is_stalled:
-                logger.error("log directory %s is stalled: %s", directory.path, state.slowest)
+                logger.error("log directory %s is stalled: %s", directory.path, state.worst_call)
             if (before.is_blocked or before.is_stalled) and not (state.is_blocked or state.is_stalled):
                 logger.info("log directory %s responds again", directory.path)
 
@@ -256,8 +257,8 @@ class DiskWatch(Surroundings):
         worst = max(calls, key=lambda call: (call.waited_ms, call.age_ms), default=None)
         waited_ms = 0 if worst is None else worst.waited_ms
         directory.update(
-            slow_ms=max((call.age_ms for call in calls), default=0),
-            slowest="" if worst is None else f"{worst.name} of {worst.path} has lasted {worst.age_ms} ms",
+            dragging_ms=max((call.age_ms for call in calls), default=0),
+            worst_call="" if worst is None else f"{worst.name} of {worst.path} has lasted {worst.age_ms} ms",
             waited_ms=waited_ms,
             hung_reads=sum(call.is_read and call.waited_ms >= HUNG_MS for call in calls),
             is_blocked=any(call.blocks for call in calls),

@@ -45,11 +45,11 @@ def add_gauges(metrics: Metrics, directories: list[LogDir]) -> None:
     gauge = partial(metrics.gauge, "kafka.log", "LogManager")
     gauge("StalledLogDirectoryCount", lambda: sum(each.state.is_stalled for each in directories))
     for directory in directories:
-        gauge("SlowestCallMs", partial(_slow_ms, directory), logDirectory=directory.path)
+        gauge("SlowestCallMs", partial(_dragging_ms, directory), logDirectory=directory.path)
 
 
-def _slow_ms(directory: LogDir) -> float:
-    return directory.state.slow_ms
+def _dragging_ms(directory: LogDir) -> float:
+    return directory.state.dragging_ms
 
 
 def release_brokers(disks: DiskWatch, server: SocketServer) -> None:

@@ -124,7 +124,7 @@ class LogEnvironment:
         that is still being filled. Lock-free in the same way."""
 
     def schedule_in(self, log_dir: str, name: str, work: Callable[[], None], delay_ms: int = 0) -> None:
-        """Have background work done in a log directory. A slow one does not use up the scheduler's threads."""
+        """Have background work done in a log directory. A dragging one does not use up the scheduler's threads."""
         self.scheduler.schedule_once(name, self.disks[log_dir].in_background(work), delay_ms)
 
     def jitter_ms(self, config: LogConfig) -> int:

@@ -169,7 +169,7 @@ def _use_other(site):
 def _check(site, sick, *, fails):
     _use_other(site)
     if fails:
-        site.cluster.runtime.poll(lambda: sick.state.slow_ms, 1_000)
+        site.cluster.runtime.poll(lambda: sick.state.dragging_ms, 1_000)
         site.cluster.brokers[1].server.log_manager.report_failure(sick.path, "EIO in another call")
     site.cluster.runtime.run_for(STALL_MS + 500)
     _use_other(site)

@@ -148,11 +148,11 @@ def hanging(partition):
     has_begun.wait()
     disks = log.env.disks
     disks.watch([log.parent_dir], 10**6)
-    disks.is_slow, disks[log.parent_dir].state = True, State(slow_ms=1_000, is_blocked=True)
+    disks.is_dragging, disks[log.parent_dir].state = True, State(dragging_ms=1_000, is_blocked=True)
     try:
         yield
     finally:
-        disks.is_slow, disks[log.parent_dir].state = False, State()
+        disks.is_dragging, disks[log.parent_dir].state = False, State()
         has_ended.set()
         thread.join()
         disks.drain()

@@ -93,7 +93,7 @@ def stuck_threads(watch):
     return threads
 
 
-def test_a_directory_is_slow_then_stalled_and_recovers(watch):
+def test_a_directory_is_dragging_then_stalled_and_recovers(watch):
     with hanging(watch.b, is_awaited=True) as thread:
         check(watch, 200)
         assert watch.b.state == State()
@@ -141,7 +141,7 @@ def test_only_the_directory_of_a_stuck_thread_is_blocked_and_only_during_its_cal
     assert (watch.a.lost_ms(60_000), watch.b.lost_ms(60_000)) == (800, 0)
 
 
-def test_a_stuck_thread_blocks_no_directory_before_its_own_call_is_slow(watch):
+def test_a_stuck_thread_blocks_no_directory_before_its_own_call_is_dragging(watch):
     stuck = stuck_threads(watch)
     with hanging(watch.b):
         check(watch, 300)
@@ -196,9 +196,9 @@ def test_a_call_is_a_read_by_its_kind_or_its_thread_and_not_by_its_name(watch, n
         (State(), False, "GO GO GO GO GO GO GO GO"),
         (State(is_full=True), False, "GO GO GO GO GO GO REFUSE GO"),
         (State(is_full=True, is_exhausted=True), False, "GO GO GO GO GO GO REFUSE REFUSE"),
-        (State(slow_ms=60_000), False, "GO GO GO GO WAIT GO GO GO"),
-        (State(slow_ms=1_000, hung_reads=1), False, "GO GO WAIT GO WAIT GO GO GO"),
-        (State(slow_ms=1_000, hung_reads=READERS), False, "GO GO REFUSE GO WAIT GO GO GO"),
+        (State(dragging_ms=60_000), False, "GO GO GO GO WAIT GO GO GO"),
+        (State(dragging_ms=1_000, hung_reads=1), False, "GO GO WAIT GO WAIT GO GO GO"),
+        (State(dragging_ms=1_000, hung_reads=READERS), False, "GO GO REFUSE GO WAIT GO GO GO"),
         (State(is_blocked=True), False, "WAIT WAIT GO GO REFUSE WAIT GO GO"),
         (State(is_stalled=True), False, "GO GO GO WAIT REFUSE WAIT GO GO"),
         (State(is_blocked=True, is_stalled=True), False, "REFUSE WAIT GO WAIT REFUSE WAIT GO GO"),
@@ -393,7 +393,7 @@ def test_an_attempt_that_nobody_waits_for_stalls_its_directory_only_once_another
     Path(watch.a.path).mkdir()
     watch.start()
     assert not watch.a.submit(Lane.DELETE, lambda: watched(lambda _: over.wait(), watch.a.path), ["x"])
-    eventually(lambda: watch.a.state.slow_ms > TIMEOUT_MS)
+    eventually(lambda: watch.a.state.dragging_ms > TIMEOUT_MS)
     assert (watch.a.state.is_stalled, watch.a.admit(Use.READ, "x"), watch.a.admit(Use.READ, "y")) == (False, REFUSE, GO)
     assert eventually(watch.a.space).f_blocks
     assert not watch.a.submit(Lane.CHANGE, lambda: None, ["y"])
