@@ -36,7 +36,7 @@ STEPS = {
     # Differences from Apache Kafka.
     "clients": "differential/test_live.py clients/test_groups.py clients/test_copies.py",
     # Each built-in job from the zip, and writes that are repeated.
-    "spark": "spark/test_cluster_pages.py::test_job spark/test_effectively_once.py",
+    "spark": "spark/test_submitted_jobs.py spark/test_effectively_once.py",
     # Pages that no longer work: an installation under systemd, and a restore there.
     "runbooks": "operations/test_pages.py::test_installation operations/test_pages.py::test_backup_and_restore",
 }
