@@ -17,19 +17,35 @@ def last_values(host, file):
     return dict(re.findall(r"^(tickTime|\w+Limit|\S+(?:Timeout|timeout\.ms))=(.*)$", host.shell(f"cat {file}"), re.M))
 
 
+def install_by_hand(cluster, release):
+    software = page_text("installation.md", r"2\.", source=release)
+    cluster.follow(software, only=[0])
+    for number in (1, 2):
+        cluster.copy_software(number)
+    cluster.follow("".join(each for each in software.splitlines(True) if "/opt/odradek" not in each), only=[1, 2])
+    cluster.follow(page_text("installation.md", r"[3-8]\.", r"10\.", source=release))
+
+
+def install_by_script(cluster, release):
+    cluster.follow(page_text("installation.md", r"[23]\.", source=release), only=[0])
+    for number in (1, 2):
+        cluster.copy_software(number)
+    cluster.follow(page_text("installation.md", r"3\.", source=release), only=[1, 2])
+    cluster.follow(page_text("installation.md", r"[457]\.", source=release))
+
+
 @linux_only("namespaces")
 @pytest.mark.timeout(2400)
-@pytest.mark.parametrize("commit", [SESSIONS_RELEASE, RELEASES[-1]])
-def test_upgrading(tmp_path, commit):
+@pytest.mark.parametrize(
+    ("commit", "install"),
+    [(SESSIONS_RELEASE, install_by_hand), (RELEASES[-1], install_by_script)],
+    ids=["stopped", "rolling"],
+)
+def test_upgrading(tmp_path, commit, install):
     release = source_of(commit, tmp_path / "release")
     with running_site(tmp_path) as site:
         cluster = InstalledCluster(site, {}, release)
-        software = page_text("installation.md", r"2\.", source=release)
-        cluster.follow(software, only=[0])
-        for number in (1, 2):
-            cluster.copy_software(number)
-        cluster.follow("".join(each for each in software.splitlines(True) if "/opt/odradek" not in each), only=[1, 2])
-        cluster.follow(page_text("installation.md", r"[3-8]\.", r"10\.", source=release))
+        install(cluster, release)
         cluster.launch_application()
         hosts = list(cluster.hosts.values())
         before, version = [host.shell(KEPT) for host in hosts], cluster.shell("odradek --version")
@@ -50,7 +66,8 @@ def test_upgrading(tmp_path, commit):
                 assert host.shell("odradek --version") != version
                 for unit in ("odradek@", "zookeeper", "zookeeper-backup"):  # the operator installs the others by choice
                     host.shell(f"cmp $FILES/{unit}.service /etc/systemd/system/{unit}.service")
-            cluster.follow(page_text("upgrading.md", "Shortening"))
+            if commit == SESSIONS_RELEASE:
+                cluster.follow(page_text("upgrading.md", "Shortening"))
             for host in hosts:
                 assert last_values(host, "/etc/zookeeper/zoo.cfg") == last_values(host, "$FILES/zoo.cfg") != {}
                 assert last_values(host, "/etc/odradek/$ID.properties") == last_values(host, "$FILES/server.properties")
