@@ -46,10 +46,10 @@ class Spares:
         self.count = 0
         self._seen: int | None = None
 
-    def needed(self, size: int, *, is_slow: bool, has_waiting: bool) -> int:
+    def needed(self, size: int, *, is_dragging: bool, has_waiting: bool) -> int:
         """How many a pool of `size` should have now: it doubles whenever work has waited from one check to the next."""
-        seen, self._seen = self._seen, self.taken if has_waiting and is_slow else None
-        if not is_slow:
+        seen, self._seen = self._seen, self.taken if has_waiting and is_dragging else None
+        if not is_dragging:
             return 0
         return min(2 * self.count + size, MAX_SPARES) if has_waiting and seen == self.taken else self.count
 
@@ -105,10 +105,10 @@ class ThreadExecutor:
     def is_closed(self) -> bool:
         return self._closed
 
-    def _relieve(self, is_slow: bool) -> None:
+    def _relieve(self, is_dragging: bool) -> None:
         spares = self._spares
-        has_waiting = is_slow and not self._queue.empty()
-        needed = spares.needed(self._limit, is_slow=is_slow, has_waiting=has_waiting)
+        has_waiting = is_dragging and not self._queue.empty()
+        needed = spares.needed(self._limit, is_dragging=is_dragging, has_waiting=has_waiting)
         earlier, self._places = self._places, self._places_now() if has_waiting else set()
         # Long work is not stuck, and more threads for it would take the interpreter from those that serve requests.
         if needed == spares.count or len(self._places - earlier) >= self._limit:

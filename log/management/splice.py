@@ -194,9 +194,8 @@ class Splice:
                 cleaner.manager.maybe_truncate_position(log.parent_dir, tp, self.offsets.start)
             with swapping:
                 self._swap()
-            recorded = {
-                each.segment for each in log.losses.damage if each.segment in self.offsets
-            }  # may have been merged
+            # The segments with recorded damage may have been merged.
+            recorded = {each.segment for each in log.losses.damage if each.segment in self.offsets}
             for base in sorted(recorded.union(each.base_offset for each in (*self.old, *self._new))):
                 scrub_segment(log, base)
 

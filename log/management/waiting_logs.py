@@ -86,6 +86,9 @@ class WaitingLogs:
         except (OSError, StorageError) as error:
             if not (is_lack_of_room(error) and self._log_dir.is_online):
                 raise
+            logger.warning(
+                "removing the files of the deleted log %s; the next start removes the rest: %s", directory, error
+            )
         unlink_all_but(directory, LINK_FILE)
         return None
 

@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 logger = logging.getLogger("network.server.reactor.loop_thread")
 
 _JOIN_S = 10
-_CHECKS_IF_SLOW, _CHECKS = 2, 7
-"""For how many checks of the disks the loop may be away with the same work, with and without a slow disk."""
+_CHECKS_IF_DRAGGING, _CHECKS = 2, 7
+"""For how many checks of the disks the loop may be away with the same work, with and without a dragging disk."""
 
 
 class LoopThread:
@@ -70,12 +70,12 @@ class LoopThread:
         return self._selector.idle_ratio()
 
     def relieve(self, hold: Block | None) -> None:
-        """Replace a stuck thread. Without a slow disk too: the call that has stopped it may be unwatched."""
+        """Replace a stuck thread. Without a dragging disk too: the call that has stopped it may be unwatched."""
         self._replaced = [thread for thread in self._replaced if thread.is_alive()]
         if hold is not None:
             for thread in self._replaced:
                 hold([thread.ident])
-        is_stuck = self._writer.baton.checks_away() >= (_CHECKS if hold is None else _CHECKS_IF_SLOW)
+        is_stuck = self._writer.baton.checks_away() >= (_CHECKS if hold is None else _CHECKS_IF_DRAGGING)
         if is_stuck and len(self._replaced) < MAX_SPARES:
             self._replace_thread(hold)
 

@@ -86,7 +86,7 @@ class HandlerPool:
         """Add spare threads while all are stuck. The pool may be merely busy, so it blocks a log directory only when
         the first spares are stuck too, or when another broker has waited for a second."""
         spares, serving = self._spares, {} if hold is None else self._serving.copy()
-        needed = spares.needed(self._size, is_slow=hold is not None, has_waiting=not self.channel.is_empty())
+        needed = spares.needed(self._size, is_dragging=hold is not None, has_waiting=not self.channel.is_empty())
         is_exhausted, long_ago = needed > spares.count > 0, self.channel.clock.monotonic_ns() - _STUCK_NS
         self._stuck = {
             thread: request
