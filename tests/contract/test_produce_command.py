@@ -83,6 +83,12 @@ def test_batches_are_split_to_fit_the_topic(cluster):
     assert values(cluster, topic) == numbers(20_000)
 
 
+def test_without_acknowledgements_batches_stay_below_half_a_mebibyte(cluster):
+    topic, lines = cluster.create_topic(configs={"max.message.bytes": str(512 << 10)}), [bytes(10_000)] * 200
+    assert produce(cluster, topic, "--acks", "0", stdin=b"\n".join(lines)).code == 0
+    eventually(lambda: values(cluster, topic) == lines, "all records", timeout_s=20)
+
+
 def test_a_record_that_is_too_large_ends_the_input_at_its_line(cluster):
     topic = cluster.create_topic(partitions=3, configs={"max.message.bytes": "2000"})
     lines = [b"%s:%s" % (number, number) for number in numbers(20)]

@@ -25,6 +25,8 @@ from odradek.reporting.plurals import counted
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 MAX_BATCH_BYTES = 1_000_000
 """It fits the default `max.message.bytes` of every Kafka."""
+_MAX_UNANSWERED_BYTES = 512 * 1024
+"""With `acks=0`, a batch that is too large is lost, since no response tells the sender to split it."""
 CREATION_TIMEOUT_MS = 10_000
 
 _SMALL_RECORD_BYTES = 1000  # taken to fit any topic
@@ -75,7 +77,8 @@ class Sender:
         self.batcher = Batcher(count, sticky, partition is not None, self._send, self.flush)
         self.batcher.uses_crc32 = partitioner == "librdkafka"
         # The topic's limit is learned from responses: reading its configs needs ZooKeeper and another ACL.
-        self.batcher.limit, self.batcher.known_to_fit = MAX_BATCH_BYTES - HEADER_SIZE, _SMALL_RECORD_BYTES
+        self.batcher.limit = (MAX_BATCH_BYTES if acks else _MAX_UNANSWERED_BYTES) - HEADER_SIZE
+        self.batcher.known_to_fit = _SMALL_RECORD_BYTES
         self._producer = _producer(client, acks, self._stored)
         self._target = topic, sticky
         self._sending: list[_Lines] = []
