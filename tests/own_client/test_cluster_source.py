@@ -115,6 +115,20 @@ def test_full_responses_narrow_the_partitions_that_a_request_names(cluster, clie
     assert [values_in(target, (name, number)) for number in range(30)] == [[(0, value)]] * 30
 
 
+def test_a_large_partition_does_not_hold_back_those_beyond_a_narrowed_window(cluster, client, monkeypatch):
+    name, batch = cluster.create_topic(wire.fresh_name("uneven"), [[0]] * 6), wire.batch([bytes(1000)])
+    for number in [*[0] * 30, *range(1, 6)]:
+        eventually(lambda n=number: not wire.produce(cluster.brokers[0], name, batch, partition=n).error_code)
+    settings = {"_LANES": 1, "_MOST_RESPONSE_BYTES": len(batch), "_WINDOW": 4, "_WINDOW_RESPONSES": 1, "_TURN_MS": 0}
+    for setting, size in settings.items():
+        monkeypatch.setattr(cluster_source, setting, size)
+    only = {0: client.brokers()[0]}
+    monkeypatch.setattr(client, "brokers", lambda: only)
+    ranges = {TopicPartition(name, number): range(1 if number else 30) for number in range(6)}
+    read = [each.partition.partition for found in copier_of(client, name)[0].read(ranges, ()) for each in found]
+    assert (len(read), read[-10:]) == (35, [0] * 10)
+
+
 def test_a_partition_whose_last_batch_compaction_has_removed_keeps_its_end(client, topic, monkeypatch):
     """Odradek's cleaner leaves the last batch, so the responses are emptied here."""
     topic.write(b"a", b"b")

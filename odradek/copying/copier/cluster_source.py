@@ -38,6 +38,8 @@ _WINDOW = 256
 """The most partitions that are read at a time. Each costs time in every request, so full responses narrow it."""
 _WINDOW_RESPONSES = 3
 """A narrowed window has the partitions for so many full responses in each lane."""
+_TURN_MS = 1_000
+"""After so long, further partitions begin although the window is full, so that large ones hold back no others."""
 _WAIT_MS = 100
 
 
@@ -82,8 +84,8 @@ class ClusterSource:
     def read(
         self, ranges: Mapping[TopicPartition, range], dropped: Collection[str], *, is_probe: bool = False
     ) -> Generator[Sequence[Committed | TopicFailure], None, None]:
-        share = _IN_FLIGHT_BYTES // (_LANES * max(1, len(self._client.brokers())))
-        size = min(max(share, _LEAST_RESPONSE_BYTES), _MOST_RESPONSE_BYTES)
+        lanes = _LANES * max(1, len(self._client.brokers()))
+        size = min(max(_IN_FLIGHT_BYTES // lanes, _LEAST_RESPONSE_BYTES), _MOST_RESPONSE_BYTES)
         settings = FetchSettings(
             _READ_COMMITTED,
             _WAIT_MS,
@@ -93,7 +95,7 @@ class ClusterSource:
         )
         topic_ids = {name: each.topic_id for name, each in self._described.items()}
         epochs = {} if is_probe else self._epochs
-        return _Reading(self._client, settings, topic_ids, epochs, self._anchors).results(ranges, dropped)
+        return _Reading(self._client, settings, lanes, topic_ids, epochs, self._anchors).results(ranges, dropped)
 
     def _tombstone_lifetimes(self, names: list[str]) -> dict[str, int | None]:
         """None for a topic that is not compacted. One whose configs are denied may lose its tombstones at once."""
@@ -113,12 +115,15 @@ class _Reading:
         self,
         client: ClusterClient,
         settings: FetchSettings,
+        lanes: int,
         topic_ids: Mapping[str, bytes],
         epochs: dict[TopicPartition, tuple[int, int]],
         anchors: Anchors,
     ) -> None:
         self._client = client
         self._response_bytes = settings.response_bytes
+        self._lanes = lanes
+        """Of all brokers together."""
         self._anchors = anchors
         self._epochs = epochs
         self._failures: list[TopicFailure] = []
@@ -136,14 +141,18 @@ class _Reading:
     ) -> Generator[Sequence[Committed | TopicFailure], None, None]:
         fetcher, clock = self._fetcher, self._client.clock
         waiting = (each for each in ranges if ranges[each] and each.topic not in dropped)
-        found_ms, window = clock.monotonic_ms(), _WINDOW
+        found_ms = assigned_ms = clock.monotonic_ms()
+        window = _WINDOW
         try:
             while True:
                 fetcher.unassign(
                     [*fetcher.out_of_range, *(each for each in fetcher.positions if each.topic in dropped)]
                 )
-                if len(fetcher.positions) <= window * 2 // 3:
-                    self._assign({each: ranges[each] for each in islice(waiting, window - len(fetcher.positions))})
+                begun, now_ms = len(fetcher.positions), clock.monotonic_ms()
+                if (has_room := begun <= window * 2 // 3) or now_ms - assigned_ms >= _TURN_MS:
+                    more = window - begun if has_room else min(window, _WINDOW - begun)
+                    self._assign({each: ranges[each] for each in islice(waiting, more)})
+                    assigned_ms = now_ms
                 if not fetcher.positions:
                     return
                 found = next(fetcher.read())
@@ -170,7 +179,7 @@ class _Reading:
         if 2 * size < self._response_bytes:
             return min(2 * window, _WINDOW)
         in_response = math.ceil(len(found) * self._response_bytes / size)
-        return min(_WINDOW_RESPONSES * in_response * _LANES * max(1, len(self._client.brokers())), _WINDOW)
+        return min(_WINDOW_RESPONSES * in_response * self._lanes, _WINDOW)
 
     def _assign(self, ranges: Mapping[TopicPartition, range]) -> None:
         for partition, wanted in ranges.items():
