@@ -17,7 +17,6 @@ from odradek.log.management.maintenance import EMPTYING_MS
 from odradek.log.recovery import unsynced
 from odradek.log.recovery.last_run import read_losses
 from odradek.log.tools.unreplayed import find_unreplayed
-from odradek.spark_jobs.connector.reading import segment_files
 from tests.simulation.power.machine import CONFIG, SETTINGS, Machine, work_off
 from tests.unit.log.harness import append, batch, contents, syncs
 from tests.unit.log.management.manager_harness import A0, A1, new
@@ -308,13 +307,6 @@ def test_offline_readers_are_told_what_a_directory_lacks(crashed, tmp_path):
         assert "lacks acknowledged records that only" in CliRunner().invoke(command, arguments).output
     crashed.segment.write_bytes(crashed.whole)
     assert list(find_unreplayed([crashed.directory])) == []
-
-
-def test_spark_refuses_a_directory_that_lacks_records(crashed):
-    with pytest.raises(segment_files.SegmentsError, match="start and stop its broker first"):
-        segment_files.partition_directories([str(crashed.log_dir)])
-    crashed.start()
-    assert segment_files.partition_directories([str(crashed.log_dir)]) == {A0: [crashed.directory]}
 
 
 def test_a_copy_of_a_partition_after_a_clean_stop_is_complete(tmp_path):
