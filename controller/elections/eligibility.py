@@ -237,11 +237,12 @@ class Ballot:
         return Verdict(awaited=tuple(ahead), wait_ms=left) if left else None
 
     def _awaited(self) -> tuple[int, ...]:
-        """Where every candidate that has reported is in doubt: those to wait for.
+        """Return the replicas that an election waits for when every candidate that has reported is in doubt.
 
-        Fewer than `min.insync.replicas` replicas may have lost data, and at least one may. So one more than that must
-        include a complete one. That takes as many candidates, and one that does not know of a loss. After a restore,
-        any `min.insync.replicas` replicas may have been the last ISR, and one of them must have reported.
+        It assumes that at most `min.insync.replicas` - 1 replicas have lost data, or one if that is more. So any
+        `min.insync.replicas` candidates, and at least two, include a complete log. That many must have reported, and
+        one of them without a known loss. After a restore, any `min.insync.replicas` replicas may have been the last
+        ISR, and one of them must have reported.
         """
         heard, absent = self._heard, self._absent
         absent_candidates = tuple(each for each in absent if each in self.candidates)
