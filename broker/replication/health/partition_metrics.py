@@ -28,7 +28,7 @@ def _values(partition: Partition) -> tuple[float, ...]:
     replaced as a whole.
     """
     log = partition.log
-    lag = 0 if log is None else log.offsets.last_stable_offset_lag
+    lag = 0 if log is None else log.last_stable_offset_lag
     if not partition.replica.is_leader:
         return 0, 0, 0, 0, 0, lag
     in_sync, replicas = len(partition.isr_state.isr), partition.replication_factor

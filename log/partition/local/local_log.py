@@ -35,7 +35,6 @@ from odradek.log.segments.collection import LogSegments
 from odradek.log.segments.offset_index import OffsetPosition
 from odradek.log.segments.segment import LogSegment, delete_segment_files
 from odradek.log.segments.txn_index import AbortedTxn
-from odradek.log.segments.window import CLOSED
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import watched
 from odradek.platform.files import HeldError, remove_tree, waiting_at_most
@@ -228,11 +227,6 @@ class LocalLog:
         if self.synced.message_offset >= offset:
             self.synced = self.end
         self.changes.announce()
-
-    def drop_decisions(self) -> None:
-        """Drop the cached decisions that appends rest on, after a change of the settings or the topic id."""
-        self.segments.active.window = CLOSED
-        self.env.revision = object()
 
     # ---- appending
 

@@ -78,13 +78,13 @@ def test_metrics(tmp_path: Path) -> None:
     tags = ("partition=0", "topic=a")
     assert value("Log", "LogEndOffset", *tags) == 30
     assert value("Log", "LogStartOffset", *tags) == 0
-    assert value("Log", "NumLogSegments", *tags) == len(log.segments) > 1
+    assert value("Log", "NumLogSegments", *tags) == log.number_of_segments > 1
     assert value("Log", "Size", *tags) == log.size
     flushes = gauges.times[("kafka.log", "LogFlushStats", "LogFlushRateAndTimeMs")].values
     before = len(flushes)
     log.flush()
     log.flush()  # nothing to do
-    assert len(flushes) == before + 1 == len(log.segments)
+    assert len(flushes) == before + 1 == log.number_of_segments
     assert all(took >= 0 for took in flushes)
     assert value("LogManager", "OfflineLogDirectoryCount") == 0
     manager.handle_log_dir_failure(log.parent_dir)
