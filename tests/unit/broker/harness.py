@@ -100,6 +100,7 @@ class LeadingBroker:
             {},
             NULL_METRICS,
         )
+        self.delayed.fetch._reaper.stop()  # tests call `step`, which must not return while the reaper has the bucket
         config = KafkaConfig({"broker.id": "1", "zookeeper.connect": "none", "log.dirs": self.directory})
         partitions = Partitions(self.cache.contains)
         replica_metrics = ReplicaMetrics(self.metrics, partitions.has_topic)
