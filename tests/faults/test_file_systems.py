@@ -210,6 +210,7 @@ def test_the_fixture_counts_the_reserved_blocks_that_it_may_use(mount, start, tm
     fill(disk, leave=60 * MB)
     (tmp_path / "test_user.py").write_text(FIXTURE_USER)
     command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", f"-okafka_data_dir={disk}", "test_user.py"]
+    command.append(f"--basetemp={tmp_path / 'nested'}")  # or it would delete the folders of earlier runs
     prefix = [] if user == "root" else as_ordinary_user()
     done = subprocess.run([*prefix, *command], cwd=tmp_path, capture_output=True, text=True, timeout=300, check=False)
     assert done.returncode == (not can_write), done.stdout
