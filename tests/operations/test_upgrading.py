@@ -72,4 +72,7 @@ def test_upgrading(tmp_path, commit, install):
                 assert last_values(host, "/etc/zookeeper/zoo.cfg") == last_values(host, "$FILES/zoo.cfg") != {}
                 assert last_values(host, "/etc/odradek/$ID.properties") == last_values(host, "$FILES/server.properties")
             cluster.rebuild_machine_2()
-            assert "server.0=" in cluster.hosts[2].shell("cat /etc/zookeeper/zoo.cfg")
+            servers = [
+                cluster.hosts[each].shell(r"grep -o '^server\.[0-9]*' /etc/zookeeper/zoo.cfg") for each in (0, 2)
+            ]
+            assert servers[0] == servers[1]  # older installations number them from 0
