@@ -8,7 +8,7 @@ import pytest
 
 from odradek.spark_jobs.jobs import JOBS
 from odradek.spark_jobs.tables.jars.cache import local_jars
-from odradek.spark_jobs.tables.jars.selection import DELTA, format_jars
+from odradek.spark_jobs.tables.jars.selection import DELTA, DELTA_SETTINGS, format_jars
 from tests.spark.test_cluster_pages import COMMANDS, RESULTS
 from tests.spark.test_cluster_pages import terminal as terminal
 
@@ -26,11 +26,15 @@ def submit(terminal):
     return run
 
 
+def delta_options():
+    jars = ",".join(map(str, local_jars(format_jars(DELTA, pyspark.__version__))))
+    return " ".join([f"--jars {jars}", *(f"--conf {key}={value}" for key, value in DELTA_SETTINGS.items())])
+
+
 @pytest.mark.parametrize("job", JOBS)
 def test_job(terminal, submit, monkeypatch, job):
     if job == "restore" and not (terminal.directory / "clicks-archive").exists():
         submit("archive")
     monkeypatch.setenv("ODRADEK_JAR_DIR", terminal.variables["ODRADEK_JAR_DIR"])
-    jars = local_jars(format_jars(DELTA, pyspark.__version__)) if job == "table" else []
-    done = submit(job, f"--jars {','.join(map(str, jars))}" if jars else "")
+    done = submit(job, delta_options() if job == "table" else "")
     assert RESULTS[job](terminal, done.stdout), done.stdout
