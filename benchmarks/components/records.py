@@ -133,7 +133,7 @@ def compaction(records: int, batch_size: int) -> dict[str, Any]:
             part = keys[start : start + batch_size]
             data = build_batch([Record(i, NOW + start + i, key, b"v" * 100) for i, key in enumerate(part)])
             append_as_leader(log, data, 0, AppendOrigin.CLIENT)
-        log.update_high_watermark(log.log_end_offset)
+        log.offsets.update_high_watermark(log.log_end_offset)
         log.roll()
         cleaner = Cleaner(64 << 20, 0.9, 262_144, lambda tp: None, lambda size: None)
         now = clock.wall_ms()

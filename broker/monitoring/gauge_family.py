@@ -6,13 +6,12 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from typing import Generic, TypeVar
 
+from odradek.reporting.metrics import TagValues
+
 T = TypeVar("T")
 
 NO_VALUE = float("nan")
 """What a gauge returns, by identity, while it has no value. A scrape leaves the series out."""
-
-_APART = "\0"
-"""Between the values of tags, which are kept as one string: half of a tuple of them. No topic's name has it."""
 
 
 class Reading(Generic[T]):
@@ -51,19 +50,19 @@ class GaugeFamily(Generic[T]):
         self._read = read
         self._on_change = on_change
         self._lock = threading.Lock()
-        self._owners: dict[str, T] = {}
+        self._owners: dict[TagValues, T] = {}
 
-    def add(self, owner: T, *values: str) -> None:
+    def add(self, owner: T, values: TagValues) -> None:
         """Register the gauges of `owner`, in place of those with the same tags."""
         assert len(values) == len(self._tags)
         with self._lock:
-            self._owners[_APART.join(values)] = owner
+            self._owners[values] = owner
         self._on_change()
 
-    def remove(self, *values: str) -> None:
+    def remove(self, values: TagValues) -> None:
         """Forget the gauges with these tags; unknown ones are ignored."""
         with self._lock:
-            known = self._owners.pop(_APART.join(values), None) is not None
+            known = self._owners.pop(values, None) is not None
         if known:
             self._on_change()
 
@@ -75,9 +74,9 @@ class GaugeFamily(Generic[T]):
         with self._lock:
             owners = list(self._owners.items())
         for values, owner in owners:
-            yield tuple(zip(self._tags, values.split(_APART), strict=True)), Reading(self._read, owner)
+            yield tuple(zip(self._tags, map(str, values), strict=True)), Reading(self._read, owner)
 
     def get(self, *values: str) -> Reading[T] | None:
-        """What reads all gauges of the object with these tags."""
-        owner = self._owners.get(_APART.join(values))
-        return None if owner is None else Reading(self._read, owner)
+        """What reads all gauges of the object with these tags. It searches all objects."""
+        wanted = tuple(zip(self._tags, values, strict=True))
+        return next((reading for tags, reading in self.items() if tags == wanted), None)

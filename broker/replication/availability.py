@@ -143,15 +143,16 @@ def is_free(partition: Partition) -> bool:
 def can_follow(partition: Partition, *, has_records: bool) -> bool:
     """Whether a fetcher, which serves other partitions too, can apply a response and wait for no dragging call."""
     log = partition.log
-    if log is not None and has_records and log.metadata_dirty:  # the first append waits for the sync of the topic id
+    # The first append waits for the sync of the topic id.
+    if log is not None and has_records and log.metadata_file.is_dirty:
         return admit(Use.BACKGROUND, log) is GO and log.env.disks.is_free(log.files_lock) and is_free(partition)
     return is_free(partition)
 
 
 def hurry_topic_id(partition: Partition) -> None:
     """Have a topic id that a follower waits for synced apart from the directory's background work."""
-    if (log := partition.log) is not None and log.metadata_dirty:
-        log.env.disks[log.parent_dir].submit(Lane.URGENT, log.maybe_flush_metadata_file, [log])
+    if (log := partition.log) is not None and log.metadata_file.is_dirty:
+        log.env.disks[log.parent_dir].submit(Lane.URGENT, log.metadata_file.maybe_flush, [log])
 
 
 def when_free(partition: Partition, work: Callable[[], None]) -> None:

@@ -279,7 +279,7 @@ class RoleChanges:
             return ErrorCode.KAFKA_STORAGE_ERROR
         partition = slot or manager.add_partition(tp)
         has_id, loaded = topic_id != ZERO_UUID, manager.log_manager.get_log(tp) if partition.log is None else None
-        if has_id and loaded is not None and loaded.correct_topic_id(topic_id):
+        if has_id and loaded is not None and loaded.metadata_file.correct(topic_id):
             logger.warning("%s: corrected a damaged character in partition.metadata", tp)
         known_id = partition.known_topic_id()
         if has_id and known_id is not None and known_id != topic_id:

@@ -26,8 +26,7 @@ from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.log.deletion.cuts import keep_gap, start_after_remote
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
 from odradek.log.partition.filling import obey_mark
-from odradek.log.partition.follower_appends import append_unflushed
-from odradek.log.partition.leader_appends import LogAppendInfo, Run, is_flush_due, write_run
+from odradek.log.partition.leader_appends import LogAppendInfo, Run
 from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.partition.local.changes import Changes
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
@@ -196,7 +195,7 @@ class Partition(LeaderSyncs):
             if is_new_epoch:
                 epoch_start = log.log_end_offset
                 self.leader_epoch_start_offset = epoch_start
-                log.maybe_assign_epoch_start_offset(state.leader_epoch, epoch_start)
+                log.leader_epoch_cache.assign(state.leader_epoch, epoch_start, has_batch=False)
                 now = self.environment.clock.wall_ms()
                 for replica in self.remote_replicas.values():
                     replica.reset(
@@ -264,7 +263,7 @@ class Partition(LeaderSyncs):
         An ISR member, which may be elected at any moment, keeps a gap below the first dirty offset: Kafka's cleaner
         leaves such gaps above the checkpointed recovery point. The caller has checked that the leader is alive.
         """
-        gap = log.gap_offset
+        gap = log.losses.gap_offset
         if gap is not None and not (in_isr and gap < self.environment.log_manager.first_dirty_offset(log)):
             self.truncate_to(gap)
         else:
@@ -308,7 +307,7 @@ class Partition(LeaderSyncs):
 
     def assign_topic_id(self, topic_id: bytes) -> None:
         if self.log is not None and self.log.topic_id is None:
-            self.log.assign_topic_id(topic_id)
+            self.log.metadata_file.assign(topic_id)
         if topic_id != self.topic_id:
             self.topic_id = topic_id
             self.changes.announce()
@@ -334,21 +333,23 @@ class Partition(LeaderSyncs):
     def append_run(self, run: Run) -> bool:
         """Append checked batches in order. Returns whether the high watermark moved. Raises NOT_LEADER_OR_FOLLOWER."""
         # Also before the lock, which a follower holds while it truncates.
-        if (log := self._led_log()).metadata_dirty:
-            log.maybe_flush_metadata_file()
+        if (log := self._led_log()).metadata_file.is_dirty:
+            log.metadata_file.maybe_flush()
         with self.lock:
             if self.log is not log or not self.replica.takes_writes:
                 log = self._led_log()
             has_enough = not self.remote_replicas or self.suffice(log, self.isr_state.isr)
             batches, epoch = run.batches if has_enough else self._below_min_isr(run, log), self.replica.leader_epoch
-            write_run(log, run, obey_mark(log, run, batches, epoch) if log.env.marks else batches, epoch)
+            log.append_as_leader(run, obey_mark(log, run, batches, epoch) if log.env.marks else batches, epoch)
             if run.special_results and all(map(run.has_failed, run.batches)):
                 return False
-            if is_flush_due(log):
+            if log.is_flush_due():
                 run.awaits_flush, self._flush_end = True, run.end_offset
             if not self.remote_replicas:
                 reached = self._reached_by_disk(log, run)
-                if self.isr_state.maximal.issubset(self.assignment) and log.maybe_increment_high_watermark(reached):
+                if self.isr_state.maximal.issubset(self.assignment) and log.offsets.maybe_increment_high_watermark(
+                    reached
+                ):
                     run.is_replicated = reached.message_offset >= run.end_offset
                     return True
                 return False
@@ -395,7 +396,7 @@ class Partition(LeaderSyncs):
             if log is None:
                 return None
             try:
-                info = append_unflushed(log, records)
+                info = log.append_as_follower(records)
             except UnexpectedAppendOffsetError as error:
                 empty = log.log_end_offset <= max(log.log_start_offset, source_start)
                 if not (empty and error.first_offset < log.log_end_offset <= error.last_offset):
@@ -403,12 +404,12 @@ class Partition(LeaderSyncs):
                 logger.info("%s: restarting the empty log at offset %d", self.topic_partition, error.first_offset)
                 start = log.log_start_offset
                 self.truncate_fully_and_start_at(error.first_offset, is_future=is_future)
-                info = append_unflushed(log, records)
+                info = log.append_as_follower(records)
                 if 0 <= source_start < start:  # the source's start is not recorded, so no fetch will raise this one
-                    log.set_log_start_offset(start)
+                    log.offsets.set_log_start_offset(start)
             if not is_future and self.replica.state.store_wait is not StoreWait.NONE:
                 self.replica.take(events.Fetched())
-        if info.valid_bytes and is_flush_due(log):
+        if info.valid_bytes and log.is_flush_due():
             log.flush()
         return info
 
@@ -511,11 +512,11 @@ class Partition(LeaderSyncs):
         for broker_id, replica in self.remote_replicas.items():
             if replica.log_end_offset < candidate.message_offset and (broker_id in maximal or self._is_near(replica)):
                 candidate = replica.log_end_offset_metadata
-        if not (log.is_above_high_watermark(candidate) and maximal.issubset(self.assignment)):
+        if not (log.offsets.is_above_high_watermark(candidate) and maximal.issubset(self.assignment)):
             return False
         if self.remote_replicas and (self.replica.state.has_eligible or not self.suffice(log, self.isr_state.isr)):
             return False
-        return log.maybe_increment_high_watermark(candidate) is not None
+        return log.offsets.maybe_increment_high_watermark(candidate) is not None
 
     def _is_near(self, replica: RemoteReplica) -> bool:
         """Whether a replica outside the ISR is caught up, and may join it."""

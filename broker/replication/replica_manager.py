@@ -252,7 +252,7 @@ class ReplicaManager:
         log = self.log_manager.get_or_create_log(
             tp, is_new=is_new, is_future=is_future, topic_id=None if topic_id == ZERO_UUID else topic_id
         )
-        log.update_high_watermark(self.high_watermarks.initial(log, tp))
+        log.offsets.update_high_watermark(self.high_watermarks.initial(log, tp))
         return log
 
     def initial_fetch_offset(self, log: PartitionLog) -> int:

@@ -24,7 +24,7 @@ LOCK_ORDER = (
     # A replica and its files.
     "Partition.lock",
     "LogTable.lock",
-    "LogBase.lock",
+    "PartitionLog.lock",
     "LeaderEpochCache.write_lock",  # the log's `files_lock`
     "LogSegment.lock",
 )

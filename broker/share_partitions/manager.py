@@ -133,7 +133,7 @@ class SharePartitions:
                     del self._loaded[partition.key]
                     if self._gauged.get(tags := _tags(partition)) is partition:
                         del self._gauged[tags]
-                        self._gauges.remove(*tags)
+                        self._gauges.remove(tags)
 
     def _get_or_create(self, key: ShareKey) -> SharePartition:
         partition = self._loaded.get(key)
@@ -147,7 +147,7 @@ class SharePartitions:
                 partition.disks = self.disks
                 self._loaded[key] = partition
                 self._gauged[_tags(partition)] = partition
-                self._gauges.add(partition, *_tags(partition))
+                self._gauges.add(partition, _tags(partition))
             return partition
 
     @staticmethod

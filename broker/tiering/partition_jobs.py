@@ -160,7 +160,7 @@ class PartitionJobs:
                     return False
                 start = max(log.recorded_start, manifest.log_start_offset)
                 partition.start_after_remote(manifest.end_offset, start, manifest.epochs, snapshot, salvages=salvages)
-                log.maybe_assign_epoch_start_offset(epoch, manifest.end_offset)
+                log.leader_epoch_cache.assign(epoch, manifest.end_offset, has_batch=False)
                 partition.leader_epoch_start_offset = manifest.end_offset
                 replica.take(events.StoreAdopted(manifest.end_offset))
             partition.environment.delayed.check_all(tp)

@@ -16,7 +16,7 @@ from odradek.log.cleaner.survivors import CleanerStats
 from odradek.log.cleaner.swap import replace_segments
 from odradek.log.errors import LogCleaningAbortedError
 from odradek.log.files.names import CLEANED_SUFFIX
-from odradek.log.partition.damage import seal_segment
+from odradek.log.partition.local.sealing import seal_segment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
@@ -108,7 +108,7 @@ class Cleaner:
             if target.path.endswith(CLEANED_SUFFIX):
                 target.delete_files()
             raise
-        seal_segment(log, target, is_cleaned=True)
+        seal_segment(log.access, target, is_cleaned=True)
 
     def _split(self, log: PartitionLog, end: int, error: SegmentOffsetOverflowError) -> None:
         """Make several segments of those whose own offsets do not fit one; then all begins anew, next time."""

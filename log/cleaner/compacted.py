@@ -55,7 +55,7 @@ def change_removals(log: PartitionLog, found: Removals, change: Callable[[Remova
 
     `found` is from `removals_of`, and stands for a record that does not exist yet.
     """
-    with log.io("recording removed tombstones"), log.files_lock:
+    with log.access.io("recording removed tombstones"), log.files_lock:
         stored = _stored_removals(log)
         changed = change(found if stored is None else stored)
         if changed != stored and not log.offline:
@@ -68,7 +68,7 @@ def copy_removals(source: PartitionLog, target: PartitionLog) -> None:
 
 
 def _stored_removals(log: PartitionLog) -> Removals | None:
-    lines = log.reading(lambda: read_checked(os.path.join(log.directory, REMOVALS_FILE)))
+    lines = log.access.reading(lambda: read_checked(os.path.join(log.directory, REMOVALS_FILE)))
     return None if lines is None else Removals(*map(int, lines[: len(Removals._fields)]))
 
 
@@ -82,7 +82,7 @@ def compacted_below(log: PartitionLog, cleaned: int, *, reads: bool) -> int:
         if end <= max(cleaned, log.local_log_start_offset):
             break
         base = segment.base_offset
-        seal = log.reading(partial(read_seal, log.directory, base))
+        seal = log.access.reading(partial(read_seal, log.directory, base))
         if reads and (seal is None or seal.compacted == UNKNOWN):
             check = scrub_segment(log, base)
             if check is None and base < end:
@@ -97,6 +97,6 @@ def compacted_below(log: PartitionLog, cleaned: int, *, reads: bool) -> int:
 def maybe_compacted_below(log: PartitionLog, cleaned: int, *, reads: bool) -> int:
     """As `compacted_below`, but a gap between segments counts as compaction unless it is proven damage."""
     known = compacted_below(log, cleaned, reads=reads)
-    gaps = log.reading(lambda: gaps_between(log.local.segments, log.local_log_start_offset))
-    ends = (gap.stop for gap in gaps if not overlaps(gap, log.missing.of(LossCause.DAMAGE)))
+    gaps = log.access.reading(lambda: gaps_between(log.local.segments, log.local_log_start_offset))
+    ends = (gap.stop for gap in gaps if not overlaps(gap, log.losses.missing.of(LossCause.DAMAGE)))
     return max(known, max(ends, default=0))

@@ -303,7 +303,7 @@ class CleanerManager:
         with self._changed:
             if tp in self._states or self.is_uncleanable(log) or log.offline:
                 return None
-            if log.gap_offset is not None or damage_of(log):
+            if log.losses.gap_offset is not None or damage_of(log):
                 return None  # merging segments would hide the gap from the next recovery, or the loss from a repair
             self._enter(tp)
         found = None

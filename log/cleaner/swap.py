@@ -37,7 +37,7 @@ def replace_segments(
     with log.files_lock:
         for segment in old:
             segment.is_being_replaced = True
-        log.leave_journal_with(old)
+        log.journal.leave_with(old)
         unseal(log.directory, (segment.base_offset for segment in old))
     wait_for_holders(log, (*new, *old), lambda: check(log.topic_partition))
     with log.lock:
@@ -64,8 +64,8 @@ def replace_segments(
             segment.change_suffix("")
             on_step("renamed")
         # Positions in old files are of no use any more.
-        log.update_high_watermark(log.high_watermark)
-        log.update_first_unstable_offset()
+        log.offsets.update_high_watermark(log.high_watermark)
+        log.offsets.update_first_unstable_offset()
     with log.files_lock:
         fsync_directory(log.directory)
     with log.lock:

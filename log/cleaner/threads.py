@@ -204,7 +204,7 @@ class LogCleaner:
             logger.info("%s", error)
             return False
         except OSError as error:
-            if not log.suspects_lost_file(error):
+            if not log.access.suspects_lost_file(error):
                 log.local.io_error(f"cleaning {log.topic_partition}", error)
             return False
         except (CorruptRecordError, CorruptIndexError) as error:

@@ -69,7 +69,7 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False, is_commi
     if offset < 0:
         raise ValueError(f"cannot truncate {log.topic_partition} to the negative offset {offset}")
     wait_for_holders(log, (each for each in log.local.segments if each.base_offset > offset))
-    with log.io(f"truncating {log.topic_partition} to {offset}"), log.lock, ExitStack() as locks:
+    with log.access.io(f"truncating {log.topic_partition} to {offset}"), log.lock, ExitStack() as locks:
         local, end = log.local, log.log_end_offset
         if offset >= end:
             logger.debug("%s: nothing to truncate: %d is not below the log end", log.topic_partition, offset)
@@ -86,8 +86,8 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False, is_commi
         seal = read_seal(log.directory, segment.base_offset) if keeps_damage else None
         knows_aborts = seal is not None and seal.aborts == segment.txn_index.checksum
         first_batch = None if segment.broken else segment.translate_offset(offset)
-        log.leave_journal(offset if first_batch is None else min(offset, first_batch.offset))
-        log.change_start(Cutting(offset))
+        log.journal.leave(offset if first_batch is None else min(offset, first_batch.offset))
+        log.offsets.change_start(Cutting(offset))
         unseal(log.directory, (each.base_offset for each in local.segments.from_floor(offset)))
         served = max(offset, log.log_start_offset)
         committed = range(served, end if is_committed or served < log.high_watermark else 0)
@@ -96,15 +96,15 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False, is_commi
         if salvages or keeps_damage:
             _salvage(log, local.segments.from_floor(offset)[1:] if salvages else (), committed)
         discard_snapshots_of(log, local.truncate_to(offset))
-        log.change_start(Placed(min(offset, log.log_start_offset)))
+        log.offsets.change_start(Placed(min(offset, log.log_start_offset)))
         rebuild_producer_state(log.producers, local.segments, log.log_start_offset, offset, log.env.clock.wall_ms())
         _sync_end(log)
         log.leader_epoch_cache.truncate_from_end(offset)
         drop_missing_from(log, offset)
         if log.high_watermark >= local.log_end_offset:
-            log.update_high_watermark(local.end)
+            log.offsets.update_high_watermark(local.end)
         else:
-            log.update_first_unstable_offset()
+            log.offsets.update_first_unstable_offset()
         if keeps_damage:
             aborts = segment.txn_index.checksum if knows_aborts else UNKNOWN
             largest = -1 if seal is None else seal.max_timestamp
@@ -122,15 +122,15 @@ def _has_damage_below(log: PartitionLog, segment: LogSegment, offset: int) -> bo
     base = segment.base_offset
     with suppress(CorruptRecordError, CorruptIndexError):
         segment.position_of(offset)
-        if not any(each.segment == base for each in log.damage):
+        if not any(each.segment == base for each in log.losses.damage):
             return False
     check = scrub_segment(log, base)
     return check is not None and any(each.first_offset < offset for each in check.damage)
 
 
 def keep_gap(log: PartitionLog) -> None:
-    """Decide not to cut the tail at `log.gap_offset`: the missing offsets stay missing, and flushes may pass them."""
-    log.gap_offset = None
+    """Decide not to cut the tail at `gap_offset`: the missing offsets stay missing, and flushes may pass them."""
+    log.losses.gap_offset = None
 
 
 def start_over(log: PartitionLog, offset: int, log_start_offset: int | None = None, *, salvages: bool = False) -> range:
@@ -147,7 +147,7 @@ def start_over(log: PartitionLog, offset: int, log_start_offset: int | None = No
     `offset`.
     """
     wait_for_holders(log, log.local.segments)
-    with log.io(f"truncating {log.topic_partition} fully to {offset}"), log.lock, log.files_lock:
+    with log.access.io(f"truncating {log.topic_partition} fully to {offset}"), log.lock, log.files_lock:
         return _start_over(log, offset, log_start_offset, salvages=salvages)
 
 
@@ -172,10 +172,10 @@ def start_after_remote(
     wait_for_holders(log, log.local.segments)
     with log.lock:
         if log.offline:
-            raise log.offline_error()
+            raise log.access.offline_error()
         if not log.config.remote_storage_enable:
             raise LogError(f"{tp}: cannot continue after remote segments, since remote.storage.enable is false")
-        with log.io(f"continuing {tp} at offset {offset}"), log.files_lock:
+        with log.access.io(f"continuing {tp} at offset {offset}"), log.files_lock:
             return _start_over(log, offset, log_start_offset, remote, salvages=salvages)
 
 
@@ -198,8 +198,8 @@ def _start_over(
     start = offset if log_start_offset is None else log_start_offset
     given_up = range(min(offset, log.local_log_start_offset), log.log_end_offset)
     undeleted = log.start.undeleted(range(log.log_end_offset))
-    log.leave_journal(offset)
-    log.change_start(Cutting(start))
+    log.journal.leave(offset)
+    log.offsets.change_start(Cutting(start))
     unseal(log.directory, local.segments.base_offsets())
     if remote is not None:
         logger.info("%s: continuing at offset %d after remote segments from %d on", tp, offset, start)
@@ -223,7 +223,7 @@ def _start_over(
     local.start_at(offset)
     _sync_end(log)
     drop_missing_from(log, 0)
-    log.change_start(Placed(start))
+    log.offsets.change_start(Placed(start))
     if remote is not None:
         local.recovery_point = offset
     else:
@@ -232,8 +232,8 @@ def _start_over(
             remove_start(log.directory)
         if log_start_offset is not None:
             rebuild_producer_state(log.producers, local.segments, start, offset, log.env.clock.wall_ms())
-    log.update_high_watermark(local.end)
-    log.update_first_unstable_offset()
+    log.offsets.update_high_watermark(local.end)
+    log.offsets.update_first_unstable_offset()
     return given_up
 
 
@@ -259,10 +259,10 @@ def _sync_end(log: PartitionLog) -> None:
 
 def sync_start(log: PartitionLog, log_start_offset: int) -> None:
     """Make durable the directory, its topic id, and that the log begins at `log_start_offset`. Hold `files_lock`."""
-    log.maybe_flush_metadata_file()
+    log.metadata_file.maybe_flush()
     write_start(log.directory, log_start_offset)
     fsync_directory(log.directory)
-    log.sync_name()
+    log.journal.sync_name()
 
 
 def discard_snapshots_of(log: PartitionLog, segments: Iterable[LogSegment]) -> None:
@@ -277,7 +277,7 @@ def discard_snapshots(log: PartitionLog, offsets: Iterable[int]) -> None:
         return
 
     def delete() -> None:
-        with log.io("deleting producer snapshots"):
+        with log.access.io("deleting producer snapshots"):
             for path in marked:
                 log.producers.delete_marked_snapshot(path)
 

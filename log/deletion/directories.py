@@ -55,7 +55,7 @@ class DeletionQueue:
                 log.rename_dir(name)
         except HeldError as error:
             logger.warning("%s: %s; it will be deleted once its files are closed", log.topic_partition, error)
-            with log.io(f"marking {log.directory} as deleted"):
+            with log.access.io(f"marking {log.directory} as deleted"):
                 replace_file(os.path.join(log.directory, DELETION_MARKER), b"")
             with self._lock:
                 self._held[log] = name

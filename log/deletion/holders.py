@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from odradek.log.files.names import DELETED_SUFFIX
-from odradek.log.partition.state import LogBase
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.segments.segment import LogSegment
 from odradek.platform import IS_WINDOWS
 from odradek.platform.files import refuses_rename
@@ -22,12 +22,14 @@ def before_first_held(segments: list[LogSegment]) -> list[LogSegment]:
     return segments
 
 
-def has_held_segment(log: LogBase, above: int = -1) -> bool:
+def has_held_segment(log: PartitionLog, above: int = -1) -> bool:
     """Whether a cut at that offset would have to wait."""
     return IS_WINDOWS and any(_is_held(each) for each in log.local.segments if each.base_offset > above)
 
 
-def wait_for_holders(log: LogBase, segments: Iterable[LogSegment], check: Callable[[], None] = lambda: None) -> None:
+def wait_for_holders(
+    log: PartitionLog, segments: Iterable[LogSegment], check: Callable[[], None] = lambda: None
+) -> None:
     """Wait until the segments can be renamed.
 
     Raises `StorageError` if the log goes offline, and what `check` raises.
@@ -37,7 +39,7 @@ def wait_for_holders(log: LogBase, segments: Iterable[LogSegment], check: Callab
         while any(map(_is_held, segments)):
             check()
             if log.offline:
-                raise log.offline_error()
+                raise log.access.offline_error()
             pause(log.env.clock, _LOOK_MS)
 
 

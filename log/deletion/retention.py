@@ -13,7 +13,6 @@ from odradek.log.deletion.returned import keep_undeleted, keep_unloaded
 from odradek.log.files.checkpoint import read_start
 from odradek.log.partition.filling import is_filling
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.state import both_locks
 from odradek.log.segments.segment import LogSegment
 
 Breach = Callable[[LogSegment, LogSegment | None], bool]
@@ -26,7 +25,7 @@ def delete_old_segments(log: PartitionLog, *, is_requested: bool = False) -> int
     (compaction only) the log start offset. So too for a tiered log, whose retention covers the store, and for one that
     is being filled, whose start follows its origin's. Raises `StorageError`.
     """
-    with log.io(f"applying retention to {log.topic_partition}"):
+    with log.access.io(f"applying retention to {log.topic_partition}"):
         config = log.config
         deleted = remove_below_start(log)
         is_expiring = config.delete and not config.remote_storage_enable and not is_filling(log)
@@ -41,11 +40,11 @@ def delete_old_segments(log: PartitionLog, *, is_requested: bool = False) -> int
 
 def remove_below_start(log: PartitionLog) -> int:
     """Delete the segments below the recorded start, or set them aside (`returned.py`). Raises `StorageError`."""
-    with log.io(f"removing segments below the start of {log.topic_partition}"):
+    with log.access.io(f"removing segments below the start of {log.topic_partition}"):
         if log.start.passed:
             if log.is_future:
                 return 0  # it sets them aside once it is the current log
-            log.store_start()
+            log.start_file.store()
             keep_unloaded(log, log.recorded_start)
         breach = _below_synced_start(log) if log.config.remote_storage_enable else _below_log_start(log)
         return delete_oldest(log, lambda: deletable(log, breach), lambda _: None, "below the log start offset")
@@ -153,7 +152,7 @@ def _never(segment: LogSegment, following: LogSegment | None) -> bool:
 
 def _delete(log: PartitionLog, breach: Breach, reason: str) -> int:
     def advance(offset: int) -> None:
-        log.maybe_increment_log_start_offset(offset, "segments are deleted by retention")
+        log.offsets.maybe_increment_log_start_offset(offset, "segments are deleted by retention")
 
     return delete_oldest(log, lambda: deletable(log, breach), advance, reason)
 
@@ -167,7 +166,7 @@ def delete_oldest(
     after it are left to a later run.
     """
     with ExitStack() as until_renamed:
-        with both_locks(log):
+        with log.access.both_locks():
             doomed = choose()
             if not doomed:
                 return 0
@@ -176,7 +175,7 @@ def delete_oldest(
             if len(doomed) == len(segments):
                 # A log always has a segment, and the new one keeps the end offset.
                 log.roll()
-            log.leave_journal_with(doomed)
+            log.journal.leave_with(doomed)
             first_kept = segments.higher(doomed[-1].base_offset)
             assert first_kept is not None
             # The offset first: a crash between the two leaves segments below it, which go at the next run.
@@ -185,7 +184,7 @@ def delete_oldest(
                 doomed, first_kept = free, doomed[len(free)]
             segments.remove_below(first_kept.base_offset)
             snapshots = log.producers.forget_snapshots(segment.base_offset for segment in doomed)
-        log.store_start()
+        log.start_file.store()
         if not doomed:
             return 0
         keep_undeleted(log, doomed, first_kept.base_offset)

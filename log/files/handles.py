@@ -15,7 +15,7 @@ from odradek.log.files.spare_descriptors import with_spare
 from odradek.platform import IS_WINDOWS
 from odradek.platform.disk import watched
 from odradek.platform.files import fs
-from odradek.platform.interning import interned
+from odradek.platform.interning import interned, interned_directory
 from odradek.platform.traced_lock import TracedLock
 
 if sys.platform != "win32":
@@ -96,7 +96,7 @@ class NamedFile:
         directory, _, name = path.rpartition(os.sep)
         # Without a directory, or in the root, the path is all name.
         self._name = interned(name if directory else path)
-        self._directory = interned(directory)
+        self._directory = interned_directory(directory)
 
     def is_in(self, directory: str) -> bool:
         return self._directory == directory

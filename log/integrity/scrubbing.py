@@ -20,7 +20,6 @@ from odradek.log.partition.damage import change_damage
 from odradek.log.partition.local.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.producer_replay import has_transactional_batch, open_transactions_at
-from odradek.log.partition.state import both_locks
 from odradek.log.segments.batch_scan import Broken, Intact
 from odradek.log.segments.segment import LogSegment
 from odradek.log.segments.time_index import TimestampOffset
@@ -59,12 +58,12 @@ def scrub_in_steps(
     state = _state(log, base_offset)
     check = yield from _inspect(log, base_offset, read_at, has_wrong_aborts)
     if check is None or state.segment is None:
-        if state.segment is None and log.damage:
+        if state.segment is None and log.losses.damage:
             change_damage(log, lambda known: [each for each in known if each.segment != base_offset])
         _mend_empty_end(log, state)
         return None
     needs_roll = check.expected.is_growing and bool(check.damage or check.faults or check.expected.has_changed_aborts)
-    with log.io(f"checking {log.topic_partition}"):
+    with log.access.io(f"checking {log.topic_partition}"):
         with log.lock:
             if _state(log, base_offset) != state:
                 return None
@@ -111,7 +110,8 @@ def _inspect(log: PartitionLog, base_offset: int, read_at: ReadAt | None, has_wr
             log.config.index_interval_bytes,
             [suffix for suffix, index in indexes if index.is_cut()],
             lambda producer_id, first: (
-                bool(log.damage) or has_transactional_batch(log.local.segments, producer_id, range(first, base_offset))
+                bool(log.losses.damage)
+                or has_transactional_batch(log.local.segments, producer_id, range(first, base_offset))
             ),
         )
         check = SegmentCheck(state.directory, expected, read_at)
@@ -119,7 +119,7 @@ def _inspect(log: PartitionLog, base_offset: int, read_at: ReadAt | None, has_wr
         watched(os.stat, state.directory)  # without it, the disk has failed and not a file
     except OSError as error:
         if _state(log, base_offset) == state:
-            raise log.access_error(f"checking {log.topic_partition}", error) from error
+            raise log.access.access_error(f"checking {log.topic_partition}", error) from error
     return check if _state(log, base_offset) == state else None
 
 
@@ -130,14 +130,14 @@ def _apply(log: PartitionLog, state: _State, check: SegmentCheck) -> bool:
     def record() -> None:
         change_damage(log, lambda known: [*(each for each in known if each.segment != base), *check.damage])
 
-    with both_locks(log):
+    with log.access.both_locks():
         if _state(log, base) != state:
             return False
         if check.damage:  # first: it keeps readers from an index that is rebuilt without the markers in the damage
             record()
         if not check.expected.is_growing:
             _mend_files(log, segment, check)
-        if log.damage:
+        if log.losses.damage:
             record()
         is_corrected = check.has_wrong_epochs and not check.damage and _merge_epochs(log, check)
         segment.has_odd_epochs = check.has_wrong_epochs and not is_corrected
@@ -153,7 +153,7 @@ def _mend_empty_end(log: PartitionLog, state: _State) -> None:
 
     Such a segment has nothing to check, but takes no append while one of its files is gone.
     """
-    with log.io(f"checking {log.topic_partition}"), both_locks(log):
+    with log.access.io(f"checking {log.topic_partition}"), log.access.both_locks():
         if log.offline or (segment := log.active_segment) is not state.segment or segment.size:
             return
         paths = segment.path, segment.offset_index.path, segment.time_index.path

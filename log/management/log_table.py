@@ -29,7 +29,8 @@ class LogTable:
         # Of current and future logs, by log directory: each new log asks for it.
         self._counts: Counter[str] = Counter()
         # The partitions that have a current or future log, by topic: the config of every topic is applied at startup.
-        self._by_topic: dict[str, set[TopicPartition]] = {}
+        # A dict takes less memory than a set.
+        self._by_topic: dict[str, dict[TopicPartition, None]] = {}
 
     def get(self, tp: TopicPartition, is_future: bool = False) -> PartitionLog | None:
         return (self.future if is_future else self.current).get(tp)
@@ -49,7 +50,7 @@ class LogTable:
                     f"partition {tp} is in both {log.directory} and {other.directory}; move one of them out of log.dirs"
                 )
             logs[tp] = log
-            self._by_topic.setdefault(tp.topic, set()).add(tp)
+            self._by_topic.setdefault(tp.topic, {})[tp] = None
             self._counts[log.parent_dir] += 1
 
     def pop(self, tp: TopicPartition, is_future: bool) -> PartitionLog | None:
@@ -62,8 +63,8 @@ class LogTable:
 
     def _unindex(self, tp: TopicPartition) -> None:
         if tp not in self.current and tp not in self.future:
-            partitions = self._by_topic.get(tp.topic, set())
-            partitions.discard(tp)
+            partitions = self._by_topic.get(tp.topic, {})
+            partitions.pop(tp, None)
             if not partitions:
                 self._by_topic.pop(tp.topic, None)
 

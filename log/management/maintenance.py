@@ -83,7 +83,9 @@ class LogMaintenance:
             if not log.config.compact:
                 self._clean_up(log)
             if log.notes.committed_aside:
-                self._guarded(log, "listing .salvaged files", partial(log.reading, partial(recount_set_aside, log)))
+                self._guarded(
+                    log, "listing .salvaged files", partial(log.access.reading, partial(recount_set_aside, log))
+                )
 
     def _clean_up(self, log: PartitionLog) -> None:
         tp, cleaner = log.topic_partition, None if log.is_future else self._cleaner
@@ -100,7 +102,7 @@ class LogMaintenance:
         """Flush every log that was last flushed longer than its `flush.ms` ago."""
         now = self._env.clock.wall_ms()
         for log in self._logs(path):
-            if now - log.last_flushed_ms >= log.config.flush_ms:
+            if now - log.local.last_flushed_ms >= log.config.flush_ms:
                 self._guarded(log, "flushing", log.flush)
 
     def _advance_recovery_points(self, path: str) -> None:
@@ -155,7 +157,7 @@ class LogMaintenance:
             }
             with self._writing(log_dir.path, log_dir.log_start_offsets):
                 for log in logs:
-                    log.store_start()
+                    log.start_file.store()
                 log_dir.stored_log_starts.replace(
                     (log.topic_partition, offset) for log, offset in offsets.items() if self._table.holds(log)
                 )

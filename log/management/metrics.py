@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from odradek.reporting.metrics import Family, Metrics
+from odradek.reporting.metrics import Family, Metrics, TagValues
 
 if TYPE_CHECKING:
     from odradek.log.partition.partition_log import PartitionLog
@@ -48,20 +48,19 @@ class LogMetrics:
 
     def add_log(self, log: PartitionLog) -> None:
         tags = self.tags_of(log)
-        self._family_of(tags).add(log, *tags)
+        self._family_of(tags).add(log, tags)
 
     def remove_log(self, log: PartitionLog) -> None:
         self.remove_tags(self.tags_of(log))
 
-    def tags_of(self, log: PartitionLog) -> tuple[str, ...]:
+    def tags_of(self, log: PartitionLog) -> TagValues:
         """The values of the tags of its gauges as long as its directory has its present name."""
-        topic, partition = log.topic_partition
-        return (topic, str(partition), "true") if log.is_future else (topic, str(partition))
+        return (*log.topic_partition, "true") if log.is_future else log.topic_partition
 
-    def remove_tags(self, tags: tuple[str, ...]) -> None:
-        self._family_of(tags).remove(*tags)
+    def remove_tags(self, tags: TagValues) -> None:
+        self._family_of(tags).remove(tags)
 
-    def _family_of(self, tags: tuple[str, ...]) -> Family[PartitionLog]:
+    def _family_of(self, tags: TagValues) -> Family[PartitionLog]:
         return self._logs if len(tags) == len(_TAGS) else self._future_logs
 
 

@@ -116,7 +116,8 @@ class LogMoves:
                     "cannot complete"
                 )
             if future.topic_id is None and source is not None and source.topic_id is not None:
-                future.assign_topic_id(source.topic_id)  # a crash at the start of the move can leave it without one
+                # A crash at the start of the move can leave it without one.
+                future.metadata_file.assign(source.topic_id)
             _sync_topic_id(future)
             if source is not None:
                 with suppress(StorageError):  # reported: the exchange goes on without that directory
@@ -131,7 +132,7 @@ class LogMoves:
                 future.rename_dir(current_dir_name(tp))
             self._metrics.remove_tags(future_tags)
             if source is not None:
-                future.update_high_watermark(source.high_watermark)
+                future.offsets.update_high_watermark(source.high_watermark)
                 self._metrics.remove_log(source)
             self._table.replace_current(tp)
             self._metrics.add_log(future)
@@ -193,13 +194,13 @@ def _sync_topic_id(log: PartitionLog) -> None:
 
     `add_found` recognizes two copies by their topic id, which is not durable in a log that was never flushed.
     """
-    log.maybe_flush_metadata_file()
-    with log.io("syncing partition.metadata"):
+    log.metadata_file.maybe_flush()
+    with log.access.io("syncing partition.metadata"):
         fsync_directory(log.directory)
 
 
 def _whole_up_to(log: PartitionLog) -> int:
-    return log.log_end_offset if log.gap_offset is None else log.gap_offset
+    return log.log_end_offset if log.losses.gap_offset is None else log.losses.gap_offset
 
 
 def _continues(longer: PartitionLog, shorter: PartitionLog) -> bool:

@@ -151,7 +151,7 @@ class Scrubber:
         return log.local.segments.get(place.base_offset) is not None
 
     def _count_damage(self) -> int:
-        return sum(len(damage_of(log)) for log in self._table.all() if log.damage)
+        return sum(len(damage_of(log)) for log in self._table.all() if log.losses.damage)
 
     # ---- asking for work; from any thread, under any lock
 
@@ -213,10 +213,10 @@ class Scrubber:
             )
         while not self._pass and self._unvisited:
             if (log := self._table.current.get(self._unvisited.pop())) is not None:
-                if len(damage_of(log)) < len(log.damage):  # retention has deleted it
+                if len(damage_of(log)) < len(log.losses.damage):  # retention has deleted it
                     with suppress(LogError):
                         change_damage(log, list)
-                bases = log.local.segments.base_offsets() if log.size or log.number_of_segments > 1 else ()
+                bases = log.local.segments.base_offsets() if log.size or len(log.segments) > 1 else ()
                 places = (_Place(log.topic_partition, base) for base in bases)
                 self._pass.waiting.update(dict.fromkeys(place for place in places if place > self._position))
         if not self._pass:
@@ -257,7 +257,7 @@ class Scrubber:
         for _ in range(_ATTEMPTS):  # a cut, a cleaning or a move voids a check
             if (log := self._table.current.get(place.partition)) is None:
                 return None
-            known, was_empty = log.damage, place.base_offset >= log.log_end_offset
+            known, was_empty = log.losses.damage, place.base_offset >= log.log_end_offset
             check = yield from scrub_in_steps(log, place.base_offset, read_sparing_cache)
             if check is not None or was_empty or not self._exists(place):
                 break
@@ -265,13 +265,13 @@ class Scrubber:
             raise LogError(f"it has changed during {_ATTEMPTS} checks")
         with self._lock:
             self._unchecked.pop(place, None)
-        if check is not None and (check.faults or log.damage != known):
+        if check is not None and (check.faults or log.losses.damage != known):
             places = [(place, *each) for each in check.unreadable.items()]
             if places and self._spread.is_too_wide(log.parent_dir, places, started):
                 log.local.io_error("checking its logs", OSError(errno.EIO, "read errors keep spreading"))
         if check is not None and check.faults:
             self._on_mended(place.partition)
-        elif queue is self._suspicions and log.damage == known:
+        elif queue is self._suspicions and log.losses.damage == known:
             now = self._env.clock.monotonic_ms()
             self._suspicion_due_ms = now + _REST_FACTOR * (now - started)
         return check

@@ -68,21 +68,22 @@ def remove_set_aside(log: PartitionLog, names: Collection[str], reason: str) -> 
 
 
 def has_same_set_aside(source: PartitionLog, target: PartitionLog) -> bool:
-    return source.reading(partial(set_aside_sizes, source)) == target.reading(partial(set_aside_sizes, target))
+    wanted = source.access.reading(partial(set_aside_sizes, source))
+    return wanted == target.access.reading(partial(set_aside_sizes, target))
 
 
 def copy_set_aside(source: PartitionLog, target: PartitionLog, max_bytes: int) -> int | None:
     """One step towards `has_same_set_aside`, for a move. Returns the bytes copied, or None if nothing is left to do."""
     _keep_returned(source)
-    wanted = source.reading(partial(set_aside_sizes, source))
+    wanted = source.access.reading(partial(set_aside_sizes, source))
     if not (wanted or target.notes.has_set_aside):
         return None
-    with target.io("copying .salvaged files"):
+    with target.access.io("copying .salvaged files"):
         with target.files_lock:
             name, position = (None, 0) if target.offline else _next_part(target, wanted)
         if name is None:
             return None
-        data = source.reading(partial(_read_part, source, name, position, max_bytes))
+        data = source.access.reading(partial(_read_part, source, name, position, max_bytes))
         with target.files_lock:
             if not target.offline:
                 _write_part(target, name, data, is_last=not data or position + len(data) >= wanted[name])
@@ -94,7 +95,7 @@ def _keep_returned(source: PartitionLog) -> None:
     if source.start.passed:
         remove_below_start(source)
     if (first := source.local.segments.first_base_offset or 0) > source.deleted_below:
-        with source.io("looking for files that have returned"):
+        with source.access.io("looking for files that have returned"):
             keep_unloaded(source, first)
 
 
@@ -136,7 +137,7 @@ def superseding(log: PartitionLog) -> Iterator[None]:
     """Mark the files set aside inside the block as superseded: another compaction of their records replaces them."""
     earlier = set(salvaged_names(log.directory))
     yield
-    with log.io("setting the log aside"), log.files_lock:
+    with log.access.io("setting the log aside"), log.files_lock:
         for name in sorted(set(salvaged_names(log.directory)) - earlier):
             target = name.removesuffix(SALVAGED_SUFFIX) + _SUPERSEDED
             if target not in earlier:

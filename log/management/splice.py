@@ -43,7 +43,6 @@ from odradek.log.partition.producer_replay import (
     rebuild_producer_state,
     stored_producers,
 )
-from odradek.log.partition.state import both_locks
 from odradek.log.producers.snapshot import encode_snapshot
 from odradek.log.producers.state import ProducerStateManager
 from odradek.log.records.batch import RecordBatch
@@ -104,7 +103,7 @@ def record_loss(log: PartitionLog, offset: int) -> None:
         return
     ends = [*(offsets.stop for _, offsets in check.intact), *(each.last_offset + 1 for each in check.damage)]
     gap = range(max(ends, default=check.base_offset), check.expected.offsets.stop)
-    with log.io("recording damage"), both_locks(log):
+    with log.access.io("recording damage"), log.access.both_locks():
         if not gap or segments.floor(gap.start) is not before or segments.get(gap.stop) is None:
             return
         _add_lost_segment(log, gap)
@@ -116,14 +115,14 @@ def record_lost_front(log: PartitionLog, offsets: range) -> None:
 
     Raises `StorageError`.
     """
-    with log.io("recording damage"), both_locks(log):
+    with log.access.io("recording damage"), log.access.both_locks():
         if log.offline or log.local.segments.first_base_offset != offsets.stop:
             return
         _add_lost_segment(log, offsets)
         report_damage(log, Damage(offsets.start, offsets.start, offsets.stop - 1, FILE_IS_GONE))
-        log.lower_unrecorded_start(offsets.start)
+        log.offsets.lower_unrecorded_start(offsets.start)
         if log.high_watermark == offsets.stop:  # only the start may have raised it
-            log.update_high_watermark(offsets.start)
+            log.offsets.update_high_watermark(offsets.start)
     scrub_segment(log, offsets.start)
     announce(log)  # the damage lay below the start when it was reported
 
@@ -184,7 +183,7 @@ class Splice:
                 cleaner.manager.abort_and_pause(tp)
                 stack.callback(cleaner.manager.resume, tp)
             stack.callback(self._discard_unused)
-            producers = log.reading(lambda: producers_before(log, self.offsets.start, is_compacted=is_mixed))
+            producers = log.access.reading(lambda: producers_before(log, self.offsets.start, is_compacted=is_mixed))
             self._write(batches, producers)
             lacks_records = on_lacking is not None and self._keep_lacking(on_lacking)
             if lacks_records or has_lost or self._has_given_up:
@@ -195,7 +194,8 @@ class Splice:
                 cleaner.manager.maybe_truncate_position(log.parent_dir, tp, self.offsets.start)
             with swapping:
                 self._swap()
-            recorded = {each.segment for each in log.damage if each.segment in self.offsets}  # may have been merged
+            # The segments with recorded damage may have been merged.
+            recorded = {each.segment for each in log.losses.damage if each.segment in self.offsets}
             for base in sorted(recorded.union(each.base_offset for each in (*self.old, *self._new))):
                 scrub_segment(log, base)
 
@@ -276,7 +276,7 @@ class Splice:
 
     def _set_aside(self) -> None:
         self._log.notes.has_set_aside = True
-        damaged = {each.segment for each in self._log.damage}
+        damaged = {each.segment for each in self._log.losses.damage}
         for segment in (each for each in self.old if each.base_offset in damaged):
             check = inspect_segment(self._log, segment.base_offset)
             self._check_unchanged()
@@ -316,9 +316,9 @@ class Splice:
         for segment, following in pairwise(later):
             load_producers(producers, batches_past_damage(segment, segment.base_offset, following.base_offset))
             snapshots[following.base_offset] = encode_snapshot(producers.entries())
-        with log.io("rebuilding the producer state"), both_locks(log):
+        with log.access.io("rebuilding the producer state"), log.access.both_locks():
             self._check_unchanged()
-            damaged = {each.segment for each in log.damage}
+            damaged = {each.segment for each in log.losses.damage}
             later = [
                 each for each in log.local.segments.from_floor(self.offsets.stop) if each.base_offset not in damaged
             ]
@@ -339,12 +339,12 @@ class Splice:
 
     def _swap(self) -> None:
         log = self._log
-        with log.io(f"repairing {log.topic_partition}"), log.lock:
+        with log.access.io(f"repairing {log.topic_partition}"), log.lock:
             self._check_unchanged()
             for segment in reversed(self._new):
                 segment.change_suffix(SWAP_SUFFIX)
             fsync_directory(log.directory)
-            log.forget_unstable_position()
+            log.offsets.forget_unstable_position()
             replace_segments(log, self._new, self.old)
 
     def _discard_unused(self) -> None:

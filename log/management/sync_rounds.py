@@ -101,22 +101,22 @@ class SyncRounds:
         pieces: list[bytes] = []
         ends: dict[JournaledLog, int] = {}
         for log in due:
-            if (tail := log.take_tail()) is None:
+            if (tail := log.journal.take_tail()) is None:
                 unsynced.append(log)
                 continue
             taken.append((log, tail))
             if tail.piece:  # otherwise an earlier round has taken all
                 pieces.append(tail.piece)
-                ends[log] = tail.end.message_offset
+                ends[log.journal] = tail.end.message_offset
         began_ns = self._env.clock.monotonic_ns()
         if pieces and not journal.write(b"".join(pieces), ends):
             for log in due:
-                log.drop_tail()
+                log.journal.drop_tail()
             return list(due)
         if pieces:
             self._note_round(began_ns)
         for log, tail in taken:
-            log.note_synced(tail.end, tail.truncations)
+            log.journal.note_synced(tail.end, tail.truncations)
         return unsynced
 
     def _note_round(self, began_ns: int) -> None:
@@ -143,7 +143,7 @@ class SyncRounds:
             calls = self._due_alone.pop(log)
             if journal is not None and not self._is_running:  # or only a round would give dropped tails' memory back
                 journal.tail_memory.left = journal.tail_memory.limit
-        if not log.has_failed:
+        if not log.access.has_failed:
             with awaited(), suppress(StorageError):  # reported: the directory fails, and with it the writes that wait
                 self._sync(log, journal)
         _call(calls)
@@ -155,8 +155,8 @@ class SyncRounds:
         """
         began_ns = self._env.clock.monotonic_ns()
         if journal is None or not log.config.syncs_by_default:
-            log.sync()
-        elif log.join_journal(journal):
+            log.journal.sync()
+        elif log.journal.join(journal):
             return
         self._directory.note_sync(began_ns)
 

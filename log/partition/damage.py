@@ -2,7 +2,7 @@
 
 | To | Use |
 |---|---|
-| List the damage | `damage_of(log)`; `log.damage` is empty for a healthy log, and can be read without a lock |
+| List the damage | `damage_of(log)`; `log.losses.damage` is empty for a healthy log, and needs no lock |
 | Report what is known to be damaged | `report_damage(log, Damage(...))` |
 | Have the scrub check a segment at once | `suspect(log, offset)`, which does not block |
 | Check a segment now, and record or clear its damage | `integrity.scrubbing.scrub_segment(log, base_offset)` |
@@ -23,26 +23,23 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable
 
-from odradek.log.config import MAX_INT64
-from odradek.log.errors import CorruptRecordError
 from odradek.log.files.damage_file import FILE_IS_GONE, Damage, write_damage
-from odradek.log.files.seals import UNKNOWN, Seal, read_seal, sync_seals, write_seal
+from odradek.log.files.seals import sync_seals
 from odradek.log.partition.missing import Missing, MissingRanges
-from odradek.log.partition.state import LogBase
-from odradek.log.segments.segment import LogSegment
+from odradek.log.partition.partition_log import PartitionLog
 
 logger = logging.getLogger("log.partition.damage")
 
 
-def damage_of(log: LogBase) -> list[Damage]:
+def damage_of(log: PartitionLog) -> list[Damage]:
     """The log's damage in the order of offsets, without what lies below the start of the local log."""
-    return [each for each in log.damage if each.last_offset >= log.local_log_start_offset]
+    return [each for each in log.losses.damage if each.last_offset >= log.local_log_start_offset]
 
 
-def stored_from(log: LogBase) -> int:
+def stored_from(log: PartitionLog) -> int:
     """The recorded start, or the offset after the first segments if their files are gone."""
     segments, start = log.local.segments, log.recorded_start
-    gone = {each.segment: each.last_offset + 1 for each in log.damage if each.reason == FILE_IS_GONE}
+    gone = {each.segment: each.last_offset + 1 for each in log.losses.damage if each.reason == FILE_IS_GONE}
     for segment in segments.from_floor(start):
         if segment.base_offset in gone:
             start = gone[segment.base_offset]
@@ -51,57 +48,26 @@ def stored_from(log: LogBase) -> int:
     return max(start, log.recorded_start, segments.first_base_offset or 0)
 
 
-def suspect(log: LogBase, offset: int | None = None) -> None:
+def suspect(log: PartitionLog, offset: int | None = None) -> None:
     """Ask for a check of the segment that holds `offset`, or of all. May be called under any lock."""
     log.env.on_suspicion(log.topic_partition, offset)
 
 
-def readable_until(log: LogBase, offset: int, *, is_committed: bool) -> int:
-    """Where damage ends a read from `offset`. Raises `CorruptRecordError` if that is at once."""
-    stop = MAX_INT64
-    for each in log.damage:
-        if offset <= each.last_offset:
-            hides_aborts = is_committed and each.undecided_from >= 0
-            stop = min(stop, each.undecided_from if hides_aborts else each.first_offset)
-            if stop <= offset:
-                raise CorruptRecordError(f"{log.topic_partition} is damaged at {each}")
-    return stop
-
-
-def seal_segment(log: LogBase, segment: LogSegment, *, is_last: bool = False, is_cleaned: bool = False) -> None:
-    """Write the seal of a segment that is closed and flushed, unless it has one. Raises `OSError`.
-
-    With `is_last`, at a clean stop, the active one is sealed if it has aborts. The recovery point tells the rest.
-    """
-    with log.files_lock:
-        base, segments = segment.base_offset, log.local.segments
-        is_settled = segments.get(base) is segment and not (segment.records.dirty or segment.is_being_replaced)
-        if not log.env.seals_segments or log.offline or not is_settled:
-            return
-        following, aborts = segments.higher(base), segment.txn_index.checksum
-        if (following is not None or (is_last and aborts)) and read_seal(log.directory, base) is None:
-            end = log.log_end_offset if following is None else following.base_offset
-            largest, compacted = segment.max_timestamp.timestamp, 1 if is_cleaned else UNKNOWN
-            write_seal(log.directory, base, Seal(segment.size, end, aborts, largest, compacted=compacted))
-            if following is not None and log.config.compact:  # in its gaps, a changed offset is not out of order
-                log.env.on_unchecked(log.topic_partition, base)
-
-
-def report_damage(log: LogBase, damage: Damage) -> None:
+def report_damage(log: PartitionLog, damage: Damage) -> None:
     """Record damage durably, in place of entries that it overlaps. Raises `StorageError`."""
     first, last = damage.first_offset, damage.last_offset
     change_damage(log, lambda known: [damage, *(d for d in known if d.last_offset < first or d.first_offset > last)])
 
 
-def change_gaps(log: LogBase, change: Callable[[MissingRanges], Iterable[Missing]]) -> None:
+def change_gaps(log: PartitionLog, change: Callable[[MissingRanges], Iterable[Missing]]) -> None:
     """Replace the log's missing ranges by what `change` makes of them. It is for every cause but damage."""
     with log.files_lock:
-        log.missing = MissingRanges(change(log.missing))
+        log.losses.missing = MissingRanges(change(log.losses.missing))
 
 
-def drop_missing_from(log: LogBase, offset: int) -> None:
+def drop_missing_from(log: PartitionLog, offset: int) -> None:
     """Forget the gaps and the damage from `offset` on, after the log was cut there."""
-    if log.missing:
+    if log.losses.missing:
         change_gaps(log, lambda known: (each for each in known if each.damage or each.offsets.start < offset))
         change_damage(
             log,
@@ -113,14 +79,16 @@ def drop_missing_from(log: LogBase, offset: int) -> None:
         )
 
 
-def change_damage(log: LogBase, change: Callable[[list[Damage]], Iterable[Damage]], *, announces: bool = True) -> None:
+def change_damage(
+    log: PartitionLog, change: Callable[[list[Damage]], Iterable[Damage]], *, announces: bool = True
+) -> None:
     """Replace the record by what `change` makes of it. The listeners are called later, without locks."""
-    with log.io("recording damage"), log.files_lock:
-        before, known = log.damage, damage_of(log)
+    with log.access.io("recording damage"), log.files_lock:
+        before, known = log.losses.damage, damage_of(log)
         after = tuple(sorted(change(known)))
         if after == before or log.offline:
             return
-        log.damage = after
+        log.losses.damage = after
         if after:  # a start checks these segments again, and may see the damage only by their seals
             sync_seals(log.directory, sorted({each.segment for each in after}))
         write_damage(log.directory, after)
@@ -137,7 +105,7 @@ def change_damage(log: LogBase, change: Callable[[list[Damage]], Iterable[Damage
         announce(log)
 
 
-def announce(log: LogBase) -> None:
+def announce(log: PartitionLog) -> None:
     """Have the listeners told that the log needs attention."""
 
     def tell() -> None:

@@ -19,8 +19,7 @@ from operator import itemgetter
 from typing import Any, Final
 
 from odradek.log.errors import FillError, LogError
-from odradek.log.partition.follower_appends import write_numbered
-from odradek.log.partition.leader_appends import LogAppendInfo, Run, is_stored, write_run
+from odradek.log.partition.leader_appends import LogAppendInfo, Run, is_stored
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.shared_write import MAX_BATCHES_PER_WRITE
 from odradek.log.records.batch import LOG_OVERHEAD, RecordBatch
@@ -48,7 +47,7 @@ def is_filling(log: PartitionLog) -> bool:
 def obey_mark(
     log: PartitionLog, run: Run, batches: dict[Any, CheckedBatch], leader_epoch: int
 ) -> dict[Any, CheckedBatch]:
-    """Append to a log whose topic is marked, one batch at a time. Returns the batches that are left for `write_run`."""
+    """Append to a log whose topic is marked, one batch at a time. Returns the batches that are left for the log."""
     mark = log.env.marks.get(log.topic_partition.topic)
     if mark is None or mark[0] != log.topic_id:
         return batches
@@ -59,7 +58,7 @@ def obey_mark(
                 if isinstance(batch.detail, CopiedBatches) and not is_closed:
                     _succeed(log, run, sender, _write_copied(log, memoryview(batch.data), batch.detail, leader_epoch))
                 elif _is_written(log, batch, is_closed):
-                    write_run(log, run, {sender: batch}, leader_epoch)
+                    log.append_as_leader(run, {sender: batch}, leader_epoch)
                     if sender not in run.special_results:
                         run.special_results[sender] = run.info(sender, leader_epoch)
                 elif batch.traits & CONTROL and not batch.traits & REFUSED:
@@ -120,7 +119,7 @@ def _write_copied(log: PartitionLog, data: memoryview, copied: CopiedBatches, le
     if log.producers.has_open_transaction:
         raise FillError(f"{log.topic_partition} has a transaction that has not ended, so it takes no copied batches")
     if log.offline:
-        raise log.offline_error()
+        raise log.access.offline_error()
     for part in _writes(batches, min(_WRITE_BYTES, log.config.segment_bytes)):
         for at, *_ in part:
             _PUT_EPOCH(data, at + LOG_OVERHEAD, leader_epoch)
@@ -128,7 +127,7 @@ def _write_copied(log: PartitionLog, data: memoryview, copied: CopiedBatches, le
         *_, newest_end, timestamp = max(part, key=itemgetter(4))
         info = LogAppendInfo(first, part_end - 1, timestamp, newest_end - 1, valid_bytes=stop - start)
         log.leader_epoch_cache.assign(leader_epoch, log.log_end_offset)
-        write_numbered(log, info, data[start:stop])
+        log.write_numbered(info, data[start:stop])
     return end
 
 

@@ -1,7 +1,8 @@
-"""A leader's append: numbering checked batches and writing them, with one write for consecutive small ones.
+"""The batches of a leader's append and their outcomes, and the checks that decide which of them share a write.
 
-The log, the producer state and each batch's outcome are those of appending the batches one by one; only the sparse
-indexes differ, which get at most one entry for each write, as a follower's do.
+`PartitionLog.append_as_leader` does the writing. The log, the producer state and each batch's outcome are those of
+appending the batches one by one; only the sparse indexes differ, which get at most one entry for each write, as a
+follower's do.
 
 A batch inside the active segment's window needs nothing but its producer's check and the write. For any other,
 `do_what_is_due` comes first. A failed check must leave what Kafka leaves, so the order is Kafka's: leader epoch, size
@@ -10,14 +11,14 @@ limit, roll, producer state, write.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from itertools import chain
 from types import MappingProxyType
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
-from odradek.log.errors import FillError, InvalidTxnStateError, OutdatedVerificationError, RecordBatchTooLargeError
-from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.errors import FillError, InvalidTxnStateError, OutdatedVerificationError
+from odradek.log.partition.local.access import LogAccess
+from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.partition.shared_write import SharedWrite
 from odradek.log.producers.earlier_batches import recall_earlier_batches
 from odradek.log.producers.entry import (
@@ -27,16 +28,18 @@ from odradek.log.producers.entry import (
     ProducerStateEntry,
     VerificationGuard,
 )
+from odradek.log.producers.state import ProducerStateManager
 from odradek.log.records.append_types import AppendOrigin, Conversion, conversion_of, stamped
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.checked import CheckedBatch
 from odradek.log.records.traits import NEEDS_APPEND_TIME, NEEDS_CREATE_TIME, REFUSED
 from odradek.log.records.validation.copied import CopiedBatches
-from odradek.log.segments.window import window_of
+from odradek.log.segments.segment import LogSegment
+from odradek.platform.traced_lock import TracedLock
 
 _STAMPED: Final = NEEDS_APPEND_TIME | NEEDS_CREATE_TIME
 
-_Sent = tuple[Any, CheckedBatch]
+Sent = tuple[Any, CheckedBatch]
 """A sender and its batch."""
 
 
@@ -106,31 +109,29 @@ class Run:
         return outcome
 
 
-def write_run(log: PartitionLog, run: Run, batches: dict[Any, CheckedBatch], leader_epoch: int) -> None:
-    """Write batches of the run in order and note their outcomes. A sync must follow if `is_flush_due`."""
-    with log.lock:
-        run.first_offset, run.log_start_offset = log.local.end.message_offset, log.start.offset
-        rest = iter(batches.items())
-        following = _write_leading(log, run, rest, leader_epoch)
-        while following:
-            following = _write_leading(log, run, chain((following,), rest), leader_epoch)
-        run.end_offset = log.local.end.message_offset
+class LedLog(Protocol):
+    """What the checks of a leader's append need of a `PartitionLog`."""
+
+    access: LogAccess
+    local: LocalLog
+    lock: TracedLock
+    producers: ProducerStateManager
+
+    @property
+    def log_start_offset(self) -> int: ...
+
+    def make_writable(self) -> None: ...
+
+    def make_room(self, leader_epoch: int, size: int, timestamp: int, last_offset: int) -> LogSegment: ...
 
 
-def is_stored(log: PartitionLog, batch: CheckedBatch) -> bool:
+def is_stored(log: LedLog, batch: CheckedBatch) -> bool:
     """Whether a client's batch repeats an earlier one, so that its append would write nothing."""
     if batch.producer_id < 0 or batch.traits & REFUSED:
         return False
     with log.lock:
         entry = log.producers.last_entry(batch.producer_id)
         return entry is not None and _find_duplicate(log, entry, RecordBatch(batch.data)) is not None
-
-
-def is_flush_due(log: PartitionLog) -> bool:
-    """Whether `flush.messages` asks for a flush."""
-    local = log.local
-    start = local.end[0] - local.config.flush_messages
-    return start >= local.recovery_point and start >= local.synced[0]
 
 
 class _ProducerChanges:
@@ -145,30 +146,12 @@ class _ProducerChanges:
         self.completed: list[CompletedTxn] = []
 
 
-def _write_leading(log: PartitionLog, run: Run, batches: Iterator[_Sent], leader_epoch: int) -> _Sent | None:
-    """Handle the first batch, and those after it that can share its write. Returns the next, which it has taken."""
-    local = log.local
-    first, segment = local.end[0], local.segments.active
-    epoch, max_size, latest, last_indexable = segment.window
-    room = max_size - segment.records.size if epoch == leader_epoch else -1
-    write = _LogWrite(log.producers, first, room, latest, last_indexable)
-    write.log, write.run, write.leader_epoch, write.changes = log, run, leader_epoch, None
-    following: _Sent | None = write.take(batches, run.offsets)
-    if write.batches:
-        try:
-            run.size += write.store()
-        except Exception as error:
-            failure = _storage_error(log, error)
-            run.special_results |= {sender: failure for sender, written in run.offsets.items() if written >= first}
-    return following
-
-
-class _LogWrite(SharedWrite):
-    """One write of a run to its log."""
+class LeaderWrite(SharedWrite):
+    """Takes the batches of a run that can share one write to its log."""
 
     __slots__ = ("changes", "leader_epoch", "log", "run")
 
-    log: PartitionLog
+    log: LedLog
     run: Run
     leader_epoch: int
     changes: _ProducerChanges | None
@@ -176,14 +159,15 @@ class _LogWrite(SharedWrite):
     def finish(self, sender: Any, batch: CheckedBatch) -> CheckedBatch:
         log = self.log
         if isinstance(batch.detail, Exception):
-            _make_writable(log)
+            log.make_writable()
             raise batch.detail
         if isinstance(batch.detail, CopiedBatches):
-            raise FillError(f"The topic {log.topic_partition.topic} is not being filled, so it takes no copied batches")
+            topic = log.local.topic_partition.topic
+            raise FillError(f"The topic {topic} is not being filled, so it takes no copied batches")
         info = self.run.special_results[sender] = _details(batch, self.offset, log.log_start_offset, self.leader_epoch)
         if not batch.traits & _STAMPED:
             return batch
-        final, timed = batch.copy(), stamped(batch, log.env.clock.wall_ms())
+        final, timed = batch.copy(), stamped(batch, log.local.env.clock.wall_ms())
         final.data = timed.buffer
         final.max_timestamp = info.max_timestamp = timed.max_timestamp
         if batch.traits & NEEDS_APPEND_TIME:
@@ -191,19 +175,7 @@ class _LogWrite(SharedWrite):
         return final
 
     def do_what_is_due(self, size: int, timestamp: int, last_offset: int) -> None:
-        log = self.log
-        _make_writable(log)
-        local = log.local
-        config, segment = local.config, local.segments.active
-        if self.leader_epoch >= 0:
-            log.leader_epoch_cache.assign(self.leader_epoch, local.end.message_offset)
-        if segment.should_roll(timestamp, last_offset, size, log.env.clock.wall_ms()):
-            if size > config.segment_bytes:
-                raise RecordBatchTooLargeError(
-                    f"{log.topic_partition}: the batches ({size} bytes) exceed segment.bytes ({config.segment_bytes})"
-                )
-            segment = log.roll(local.end.message_offset)
-        segment.window = window_of(segment, self.leader_epoch)
+        segment = self.log.make_room(self.leader_epoch, size, timestamp, last_offset)
         _, max_size, latest, last_indexable = segment.window
         self.limit(max_size - segment.size, latest, last_indexable)
 
@@ -225,35 +197,11 @@ class _LogWrite(SharedWrite):
         return True
 
     def fail(self, sender: Any, error: Exception) -> None:
-        self.run.special_results[sender] = _storage_error(self.log, error)
-
-    def store(self) -> int:
-        """Write the batches, then update their producers. Returns the bytes written."""
-        log, end_offset, data = self.log, self.offset, self.numbered(self.leader_epoch)
-        try:
-            log.local.append(self.first_offset, end_offset - 1, self.max_timestamp, self.offset_of_max, data)
-        except OSError as error:
-            raise log.access_error(f"appending to {log.topic_partition}", error) from error
-        if continued := self.continued:
-            for entry, last_offset, delta, timestamp in filter(None, continued.values()):
-                entry.add_next(last_offset, delta, timestamp)
-        if (changes := self.changes) is None:
-            log.producers.map_end_offset = end_offset
-        else:
-            for entry, opened_at in changes.opened:
-                log.producers.open_transaction(entry, opened_at)
-            log.after_append(end_offset - 1, changes.updates, changes.completed)
-        return len(data)
-
-
-def _make_writable(log: PartitionLog) -> None:
-    if log.offline:
-        raise log.offline_error()
-    log.maybe_flush_metadata_file()
+        self.run.special_results[sender] = append_error(self.log.access, error)
 
 
 def _check_producer(
-    log: PartitionLog, run: Run, sender: Any, data: Any, offset: int, changes: _ProducerChanges
+    log: LedLog, run: Run, sender: Any, data: Any, offset: int, changes: _ProducerChanges
 ) -> BatchMetadata | None:
     """Check the epoch, sequence and transaction of a batch that does not simply continue its producer's sequence.
 
@@ -270,9 +218,11 @@ def _check_producer(
         is_late = entry is not None and entry.has_ended(batch.producer_epoch)
         if batch.is_transactional and not is_late and not producers.is_verified(batch, run.guards.get(sender)):
             if (guard := run.guards.get(sender)) is not None and guard.issuer is not producers:
-                raise OutdatedVerificationError(f"{log.topic_partition}: the log has moved during the verification")
+                raise OutdatedVerificationError(
+                    f"{log.local.topic_partition}: the log has moved during the verification"
+                )
             raise InvalidTxnStateError(
-                f"{log.topic_partition}: the transaction of producer {producer_id} with epoch "
+                f"{log.local.topic_partition}: the transaction of producer {producer_id} with epoch "
                 f"{batch.producer_epoch} is not verified"
             )
     update = producers.prepare_update(producer_id, run.origin)
@@ -283,7 +233,7 @@ def _check_producer(
     return None
 
 
-def _find_duplicate(log: PartitionLog, entry: ProducerStateEntry, batch: RecordBatch) -> BatchMetadata | None:
+def _find_duplicate(log: LedLog, entry: ProducerStateEntry, batch: RecordBatch) -> BatchMetadata | None:
     duplicate = entry.find_duplicate(batch)
     if duplicate is None and entry.is_cut and entry.is_out_of_order(batch):
         recall_earlier_batches(entry, log.local.segments)
@@ -306,10 +256,10 @@ def _answer_duplicate(run: Run, sender: Any, offset: int, leader_epoch: int, ear
     info.last_offset, info.log_append_time, info.duplicate = earlier.last_offset, earlier.timestamp, True
 
 
-def _storage_error(log: PartitionLog, error: Exception) -> Exception:
+def append_error(access: LogAccess, error: Exception) -> Exception:
     """Turn an OSError into a `StorageError`, which takes the log directory offline. Other errors stay as they are."""
     if not isinstance(error, OSError):
         return error
-    failure = log.storage_error(f"appending to {log.topic_partition}", error)
+    failure = access.storage_error(f"appending to {access.local.topic_partition}", error)
     failure.__cause__ = error
     return failure

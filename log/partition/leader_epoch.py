@@ -6,10 +6,11 @@ import logging
 import os
 import threading
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterable
-from typing import NamedTuple
+from collections.abc import Iterable
+from typing import NamedTuple, Protocol
 
 from odradek.log.files.checkpoint import CheckpointFile, parse_integer
+from odradek.platform.interning import interned
 from odradek.platform.traced_lock import TracedLock
 
 logger = logging.getLogger("log.partition.leader_epoch")
@@ -50,11 +51,18 @@ def _parse_entry(fields: list[str]) -> EpochEntry:
     return entry
 
 
+class EpochWriter(Protocol):
+    """Decides when the changes of a `LeaderEpochCache` are written."""
+
+    def store_soon(self, is_urgent: bool) -> None:
+        """Have `store` called. The epoch of an appended batch is not urgent, since recovery finds it again."""
+
+
 class LeaderEpochCache:
     """An ordered map from leader epoch to start offset; both rise strictly. Safe to call from any thread.
 
-    `checkpoint` None keeps the map in memory only. Changes are written by `store`, which `defer` has called soon;
-    without it they are written at once. `flush` makes them durable. Nothing is lost by that: an epoch in which
+    `checkpoint` None keeps the map in memory only. Changes are written by `store`, which `writer` calls soon;
+    without one they are written at once. `flush` makes them durable. Nothing is lost by that: an epoch in which
     something was written is told by its batches, which recovery reads unless they were flushed, and the log flushes the
     epochs first; what the file told of those stays until the new content is on the disk. An epoch in which nothing was
     written tells a follower nothing that it needs. So thousands of new partitions that get a leader do not wait for as
@@ -66,23 +74,20 @@ class LeaderEpochCache:
         "_epochs",
         "_lock",
         "_starts",
-        "defer",
         "is_dirty",
         "is_durable",
-        "is_urgent",
         "loaded_epoch",
         "loaded_start",
         "write_lock",
+        "writer",
     )
 
     def __init__(self, checkpoint: CheckpointFile[EpochEntry] | None) -> None:
         self._checkpoint = checkpoint
-        self.defer: Callable[[], None] | None = None
+        self.writer: EpochWriter | None = None
         self.is_dirty = False
         self.is_durable = True
         """Whether the file, as far as it is written, would outlive the machine."""
-        self.is_urgent = True
-        """For `defer`: False if the last change is a new epoch of an appended batch, which recovery finds again."""
         self.write_lock = TracedLock()
         """Held while the file is written. Lookups and changes never wait for it."""
         self._lock = threading.RLock()
@@ -179,7 +184,7 @@ class LeaderEpochCache:
             epochs.append(epoch)
             starts.append(start_offset)
         if has_changed:
-            self._starts, self._epochs = tuple(starts), tuple(epochs)
+            self._starts, self._epochs = interned(tuple(starts)), interned(tuple(epochs))
             self.is_dirty, self.is_durable = True, False
         return has_changed
 
@@ -267,8 +272,12 @@ class LeaderEpochCache:
                 self.is_dirty = entries != self.entries
 
     def _write_later(self, *, is_urgent: bool = True) -> None:
-        self.is_urgent = is_urgent
-        if self.defer is None:
+        if self.writer is None:
             self.store()
         else:
-            self.defer()
+            self.writer.store_soon(is_urgent)
+
+    def moved(self, directory: str) -> None:
+        """Use the new path of a partition directory that has been renamed."""
+        if self._checkpoint is not None:
+            self._checkpoint.path = os.path.join(directory, LEADER_EPOCH_CHECKPOINT)

@@ -29,7 +29,7 @@ def fetch_offset_by_timestamp(log: PartitionLog, timestamp: int) -> TimestampAnd
 
     Raises `ValueError` for an unknown negative timestamp, and `StorageError`.
     """
-    return log.reading(lambda: _by_timestamp(log, timestamp))
+    return log.access.reading(lambda: _by_timestamp(log, timestamp))
 
 
 def _by_timestamp(log: PartitionLog, timestamp: int) -> TimestampAndOffset | None:
@@ -111,7 +111,7 @@ def legacy_offsets_before(
 
     Raises as `fetch_offset_by_timestamp` does.
     """
-    return log.reading(lambda: _legacy(log, timestamp, max_offsets, remote))
+    return log.access.reading(lambda: _legacy(log, timestamp, max_offsets, remote))
 
 
 def _legacy(log: PartitionLog, timestamp: int, max_offsets: int, remote: Sequence[tuple[int, int]]) -> list[int]:

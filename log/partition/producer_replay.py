@@ -116,7 +116,7 @@ def producer_snapshot_at(log: PartitionLog, offset: int) -> bytes:
     Takes no lock, so the caller checks that the log was not truncated meanwhile. Raises `OffsetMovedError` if
     the segments before `offset` are gone, and `StorageError`.
     """
-    snapshot = log.reading(lambda: _replay(log, offset))
+    snapshot = log.access.reading(lambda: _replay(log, offset))
     if offset < (log.local.segments.first_base_offset or 0):
         raise OffsetMovedError(f"{log.topic_partition}: offset {offset} is below the first local segment")
     return snapshot

@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 import logging
 import os
-from bisect import insort
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
@@ -86,6 +85,10 @@ def _as_active(entry: ProducerStateEntry) -> ActiveProducer:
     )
 
 
+_NO_ENTRIES: dict[int, ProducerStateEntry] = {}
+"""It is shared, and stays empty."""
+
+
 class ProducerStateManager:
     """The producer state of the log in `directory`.
 
@@ -120,11 +123,11 @@ class ProducerStateManager:
         self.map_end_offset = 0
         self._clock = clock
         self._last_snapshot_offset = 0
-        self._entries: dict[int, ProducerStateEntry] = {}
-        # Both made when there is the first of them: thousands of logs never have any.
+        # These three are made for their first member: thousands of logs never have any.
+        self._entries = _NO_ENTRIES
         self._unstable: UnstableTransactions | None = None
         self._verifications: dict[int, VerificationState] | None = None
-        self._snapshots = list_snapshots(directory) if watched(os.path.isdir, directory) else []
+        self._snapshots = tuple(list_snapshots(directory)) if watched(os.path.isdir, directory) else ()
         self.is_durable = False
         """Whether the newest snapshot and its name are known to be on the disk."""
 
@@ -241,7 +244,7 @@ class ProducerStateManager:
         updated = info.updated
         current = self._entries.get(updated.producer_id)
         if current is None:
-            self._entries[updated.producer_id] = updated
+            self._add(updated)
             updated.encode()
         else:
             current.update(updated)
@@ -363,8 +366,7 @@ class ProducerStateManager:
         count = len(self._entries)
         entries = self.entries() if count <= _MAX_SORTED else self._entries.values()
         write_encoded(self.snapshot_path(offset), count, map(_ENCODED, entries), sync=sync)
-        if offset not in self._snapshots:
-            insort(self._snapshots, offset)
+        self._note_snapshot(offset)
         self._last_snapshot_offset = offset
         return offset
 
@@ -376,8 +378,10 @@ class ProducerStateManager:
                 read_snapshot(path)
                 return
         write_snapshot(path, decode_snapshot(data), sync=False)
-        if offset not in self._snapshots:
-            insort(self._snapshots, offset)
+        self._note_snapshot(offset)
+
+    def _note_snapshot(self, offset: int) -> None:
+        self._snapshots = tuple(sorted({*self._snapshots, offset}))
 
     def replace_snapshots(self, snapshots: Mapping[int, bytes]) -> None:
         """Replace all snapshots from the first of these on, and forget the state. The first is written last."""
@@ -425,9 +429,14 @@ class ProducerStateManager:
             return
         self._last_snapshot_offset = self.map_end_offset = log_start_offset
 
+    def _add(self, entry: ProducerStateEntry) -> None:
+        if self._entries is _NO_ENTRIES:
+            self._entries = {}
+        self._entries[entry.producer_id] = entry
+
     def load_entry(self, entry: ProducerStateEntry) -> None:
         """Takes over a stored producer with its open transaction."""
-        self._entries[entry.producer_id] = entry
+        self._add(entry)
         entry.encode()
         if entry.current_txn_first_offset is not None:
             self.begin_transaction(entry.current_txn_first_offset, entry.producer_id)
@@ -435,13 +444,13 @@ class ProducerStateManager:
     def truncate_fully_and_start_at(self, offset: int) -> None:
         """Forgets everything and deletes all snapshots; the state begins at `offset`."""
         self._clear()
-        for snapshot in list(self._snapshots):
+        for snapshot in self._snapshots:
             self.delete_snapshot(snapshot)
         self._last_snapshot_offset = 0
         self.map_end_offset = offset
 
     def _clear(self) -> None:
-        self._entries.clear()
+        self._entries = _NO_ENTRIES
         # What is truncated lies above the high watermark, or the whole log goes.
         self._unstable = None
 
@@ -451,7 +460,7 @@ class ProducerStateManager:
         That one was taken at the log's end by a clean shutdown.
         """
         bases = set(base_offsets)
-        self._snapshots = list_snapshots(self.directory)
+        self._snapshots = tuple(list_snapshots(self.directory))
         strays = [offset for offset in self._snapshots if offset not in bases]
         if strays and strays[-1] >= max(bases, default=0):
             strays.pop()
@@ -460,7 +469,7 @@ class ProducerStateManager:
 
     def delete_snapshot(self, offset: int) -> None:
         """Deletes the snapshot at `offset`, if there is one."""
-        self._forget_snapshot(offset)
+        self.forget_snapshots([offset])
         unlink_if_exists(self.snapshot_path(offset))
 
     def forget_snapshots(self, offsets: Iterable[int]) -> list[int]:
@@ -468,7 +477,7 @@ class ProducerStateManager:
         forgotten = set(offsets).intersection(self._snapshots)
         if forgotten:
             self.is_durable = False
-            self._snapshots = [offset for offset in self._snapshots if offset not in forgotten]
+            self._snapshots = tuple(offset for offset in self._snapshots if offset not in forgotten)
         return sorted(forgotten)
 
     def set_snapshot_aside(self, offset: int) -> str | None:
@@ -480,13 +489,6 @@ class ProducerStateManager:
         """Removes what `set_snapshot_aside` has renamed; needs no lock."""
         # The partition directory may have another name by now.
         unlink_if_exists(os.path.join(self.directory, os.path.basename(path)))
-
-    def _forget_snapshot(self, offset: int) -> bool:
-        if offset not in self._snapshots:
-            return False
-        self.is_durable = False
-        self._snapshots.remove(offset)
-        return True
 
     def update_directory(self, directory: str | os.PathLike[str]) -> None:
         """Use the new path of a partition directory that has been renamed."""

@@ -19,7 +19,7 @@ def read_history_mark(log: PartitionLog) -> str | None:
     """Return the reason that the file gives, or None if it is missing or void. Raises `StorageError`."""
     if not log.notes.has_history_mark:
         return None
-    lines = log.reading(lambda: read_checked(os.path.join(log.directory, HISTORY_MARK)))
+    lines = log.access.reading(lambda: read_checked(os.path.join(log.directory, HISTORY_MARK)))
     return lines[0] if lines and lines[1:] == [str(log.log_end_offset)] else None
 
 
@@ -27,7 +27,7 @@ def store_history_mark(log: PartitionLog, reason: str | None) -> None:
     """Store the reason durably with the log's end offset. None removes the file. Raises `StorageError`."""
     if reason == read_history_mark(log) and log.notes.has_history_mark == (reason is not None):
         return
-    with log.io(f"marking the history of {log.topic_partition}"), log.files_lock:
+    with log.access.io(f"marking the history of {log.topic_partition}"), log.files_lock:
         path = os.path.join(log.directory, HISTORY_MARK)
         if reason is not None:
             write_checked(path, [reason, str(log.log_end_offset)])

@@ -147,7 +147,7 @@ class LoadChecks:
 
     def record(self, log: PartitionLog) -> None:
         """Give the opened log the damage that was found, and the notes on its marker files. Raises `StorageError`."""
-        log.damage = self._recorded
+        log.losses.damage = self._recorded
         names = file_names(self._directory)
         log.notes.has_history_mark = HISTORY_MARK in names
         log.notes.count_set_aside([name for name in names if name.endswith(SALVAGED_SUFFIX)])

@@ -66,7 +66,7 @@ from odradek.log.segments.split import split_overflowed_segment
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import watched
 from odradek.platform.files import fs
-from odradek.platform.interning import interned
+from odradek.platform.interning import interned, interned_directory
 
 logger = logging.getLogger("log.recovery.loader")
 
@@ -103,7 +103,7 @@ def open_log(
 
     Raises `OSError`, `StorageError` (a corrupt checkpoint), `LogError`.
     """
-    directory, parent = interned(directory), interned(os.path.dirname(directory))
+    directory, parent = interned_directory(directory), interned(os.path.dirname(directory))
     is_new = not watched(os.path.isdir, directory)
     if is_new:
         watched(os.makedirs, directory)
@@ -131,16 +131,16 @@ def open_log(
         raise
     local = LocalLog(directory, tp, config, loader.segments, recovery_point, end, env)
     stored_id = interned(_stored_topic_id(directory, parent))
-    log = PartitionLog(local, log_start, epochs, checkpoint, loader.producers, stored_id)
+    log = PartitionLog(local, log_start, epochs, loader.producers, stored_id)
     # One that a process left behind, which was killed before it flushed anything, may never have been synced. The
     # checkpoints of a clean stop have synced the names of all.
     if is_new or not (options.clean or options.recovery_point > log_start):
-        log.name_sync = local.log_dir.next_sync
+        log.journal.name_sync = local.log_dir.next_sync
     if not (options.clean or epochs.is_empty):
         epochs.is_durable = False  # the same holds for this file
-    log.gap_offset, log.is_shortened = loader.gap_offset, loader.is_shortened and not is_new
-    log.start_on_disk, log.front_on_disk, log.epoch_on_disk = loaded.stored
-    log.change_start(loaded)
+    log.losses.gap_offset, log.losses.is_shortened = loader.gap_offset, loader.is_shortened and not is_new
+    log.start_file.on_disk = interned(loaded.stored)
+    log.offsets.change_start(loaded)
     loader.checks.record(log)
     if not (loader.options.clean or is_deleting):
         rewrite_unsynced(log)
@@ -148,14 +148,14 @@ def open_log(
         keep_link(log)
     if local.log_dir.keeps_journal:
         hold_link(log)
-    if log.link is None and loader.has_link:
+    if log.journal.link is None and loader.has_link:
         unlink_if_exists(os.path.join(directory, LINK_FILE))
     if log.start.passed and kind is DirectoryKind.CURRENT and env.records_starts:
         remove_below_start(log)  # before the cleaner can merge returned records into later segments
     if config is not given:
         log.update_config(given)
     if topic_id is not None:
-        log.assign_topic_id(topic_id)
+        log.metadata_file.assign(topic_id)
     return log
 
 

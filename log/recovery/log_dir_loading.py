@@ -15,8 +15,9 @@ from odradek.log.directory.log_dir import LogDir
 from odradek.log.errors import LogError
 from odradek.log.files.checkpoint import CLEANER_CHECKPOINT, OffsetCheckpoint
 from odradek.log.files.names import LOG_SUFFIX, DirectoryKind, parse_dir_name
-from odradek.log.partition.damage import seal_segment
+from odradek.log.partition.local.sealing import seal_segment
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.stopping import flush_for_stop
 from odradek.log.recovery.journal_replay import Replay
 from odradek.log.recovery.last_run import read_losses
 from odradek.log.recovery.loader import LoadOptions
@@ -175,14 +176,14 @@ def close_logs(logs: Sequence[PartitionLog], threads: int) -> bool:
 def _close_log(log: PartitionLog) -> bool:
     try:
         unflushed = log.local.segments.from_floor(log.recovery_point)
-        log.flush_for_stop()
+        flush_for_stop(log)
         log.close()
         for segment in unflushed:
-            seal_segment(log, segment, is_last=True)
+            seal_segment(log.access, segment, is_last=True)
     except (LogError, OSError):
         logger.exception("%s: could not be closed cleanly", log.topic_partition)
         return False
-    return log.gap_offset is None
+    return log.losses.gap_offset is None
 
 
 def _log_bytes(directory: str) -> int:

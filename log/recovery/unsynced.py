@@ -37,16 +37,16 @@ def hold_link(log: PartitionLog) -> None:
     """
     link = read_link(log.directory)
     if link is not None and link.log_id and not link.is_open:
-        log.link = link if log.is_deleting else link._replace(synced_offset=log.local.synced.message_offset)
-        if (has_gap := log.gap_offset is not None) or log.link != link:
-            write_link(log.directory, log.link, sync=has_gap)
+        log.journal.link = link if log.is_deleting else link._replace(synced_offset=log.local.synced.message_offset)
+        if (has_gap := log.losses.gap_offset is not None) or log.journal.link != link:
+            write_link(log.directory, log.journal.link, sync=has_gap)
 
 
 def _put_link(log: PartitionLog, found: JournalLink | None, *, sync: bool = False) -> None:
     """Have the link say that the whole log is synced, and that it has no term."""
-    log.link = JournalLink(log.log_end_offset)
+    log.journal.link = JournalLink(log.log_end_offset)
     if sync or found is None or found.is_open or found.synced_offset != log.log_end_offset:
-        write_link(log.directory, log.link, sync=sync)
+        write_link(log.directory, log.journal.link, sync=sync)
     if found is None:
         log.local.note_new_name()
 
@@ -65,10 +65,11 @@ def rewrite_unsynced(log: PartitionLog) -> None:
         for segment in local.segments.from_floor(synced):
             with keeping_modified_time(segment.path):
                 _rewrite(segment, synced)
-        log.sync()
+        log.journal.sync()
     local.synced = local.end
     if log.recovery_point < end and log.parent_dir in log.env.journals:  # the next crash may precede the next sync
-        _put_link(log, link, sync=log.gap_offset is not None)  # a kept gap must not pass for an unsynced end later
+        # A kept gap must not pass for an unsynced end later.
+        _put_link(log, link, sync=log.losses.gap_offset is not None)
 
 
 def _rewrite(segment: LogSegment, offset: int) -> None:

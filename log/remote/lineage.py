@@ -56,7 +56,7 @@ def _ends_alike(log: PartitionLog, segment: Segment, local_start: int) -> bool:
         return any(found is not None and found.last_offset < end for found in firsts)
 
     try:
-        if start < end and log.reading(has_later_batch):
+        if start < end and log.access.reading(has_later_batch):
             return False
         return segment.last_offset < local_start or has_batch(log, segment.last_offset, segment.last_checksum)
     except CorruptRecordError:
@@ -81,7 +81,7 @@ def has_batch(log: PartitionLog, last_offset: int, checksum: int) -> bool:
             batch.ensure_valid()
         return False
 
-    return log.reading(find)
+    return log.access.reading(find)
 
 
 def _ranges(epochs: Sequence[EpochEntry], end: int) -> dict[int, range]:

@@ -23,3 +23,12 @@ def interned(value: T) -> T:
 @lru_cache(maxsize=_REMEMBERED, typed=True)
 def _first_of(value: object) -> object:
     return value
+
+
+@lru_cache(maxsize=64)
+def interned_directory(path: str) -> str:
+    """As `interned`, for the directory of files that are named one after the other.
+
+    Each partition has its own directory, so these are remembered apart and briefly: they would displace shared values.
+    """
+    return path

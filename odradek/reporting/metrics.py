@@ -30,13 +30,17 @@ class Histogram(Protocol):
         """Record a value that occurred ``n`` times."""
 
 
+TagValues = tuple[str | int, ...]
+"""The values of tags, in the order of their names. A `TopicPartition` is one, so it needs no copy."""
+
+
 class Family(Protocol[OwnerT]):
     """The gauges of many objects of one kind, whose tags have the same names."""
 
-    def add(self, owner: OwnerT, *values: str) -> None:
-        """Register the gauges of `owner`, in place of those with the same tags; `values` are those of the tags."""
+    def add(self, owner: OwnerT, values: TagValues) -> None:
+        """Register the gauges of `owner`, in place of those with the same tags."""
 
-    def remove(self, *values: str) -> None:
+    def remove(self, values: TagValues) -> None:
         """Forget the gauges with these tags; unknown ones are ignored."""
 
 
@@ -77,10 +81,10 @@ class _Nothing:
     def update(self, value: float, n: int = 1) -> None:
         pass
 
-    def add(self, owner: Any, *values: str) -> None:
+    def add(self, owner: Any, values: TagValues) -> None:
         pass
 
-    def remove(self, *values: str) -> None:
+    def remove(self, values: TagValues) -> None:
         pass
 
 

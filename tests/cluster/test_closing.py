@@ -172,17 +172,17 @@ def test_a_copy_continues_a_compacted_log_with_transactions(cluster):
 
 HELD_APPENDS = """
 import pathlib, time
-from odradek.broker.replication import partition
-gate, write_run = pathlib.Path(__file__).with_name("gate"), partition.write_run
+from odradek.log.partition.partition_log import PartitionLog
+gate, append = pathlib.Path(__file__).with_name("gate"), PartitionLog.append_as_leader
 
 def held(*arguments):
     if gate.exists():
         gate.write_text("reached")
     while gate.exists():
         time.sleep(0.01)
-    write_run(*arguments)
+    append(*arguments)
 
-partition.write_run = held
+PartitionLog.append_as_leader = held
 """
 
 

@@ -46,6 +46,7 @@ from odradek.log.files.checkpoint import (
 )
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
 from odradek.log.files.partition_metadata import PARTITION_METADATA, PartitionMetadataFile
+from odradek.log.partition.epoch_file import Unwritten
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, LeaderEpochCache, leader_epoch_checkpoint
 from odradek.log.producers.snapshot import read_snapshot
 from odradek.log.producers.state import ProducerStateManager
@@ -130,7 +131,7 @@ def _producers(path: Path) -> None:
 
 def _epochs(path: Path) -> None:
     cache_ = LeaderEpochCache(leader_epoch_checkpoint(path.parent))
-    cache_.defer = lambda: None  # nothing is written back
+    cache_.writer = Unwritten()
     for epoch in (-1, 0, 5, 2**31 - 1):
         cache_.end_offset_for(epoch, 100)
     cache_.truncate_from_end(50)

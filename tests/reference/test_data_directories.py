@@ -116,7 +116,7 @@ class Engine:
     def log(self, tp: TopicPartition) -> PartitionLog:
         log = self.manager.get_log(tp)
         assert log is not None
-        log.update_high_watermark(log.log_end_offset)
+        log.offsets.update_high_watermark(log.log_end_offset)
         return log
 
     def stop(self) -> None:
@@ -154,7 +154,7 @@ def append(log: PartitionLog, start: int, count: int) -> None:
         epoch = log.latest_epoch
         assert epoch is not None
         append_as_leader(log, build_batch([Record(0, SystemClock().wall_ms(), b"key", value(i))], codec=i % 5), epoch)
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
 
 
 @pytest.mark.parametrize("end", ["stop", "kill"])
@@ -176,7 +176,7 @@ def test_a_directory_of_kafka_opens_here_and_in_kafka_again(make_cluster: Callab
     producers = {p.producer_id: p.producer_epoch for p in engine.log(TXN).active_producers()}
     assert len(producers) == 2
     append(engine.log(PLAIN), 300, 200)
-    assert engine.log(PLAIN).number_of_segments > 1
+    assert len(engine.log(PLAIN).segments) > 1
     ends = {tp: engine.log(tp).log_end_offset for tp in expected}
     engine.stop()
     content_with_dump_tool(broker.data / "plain-0")

@@ -40,7 +40,7 @@ def _records(count: int, start: int = 0) -> list[Record]:
 
 def _append(log: PartitionLog, data: bytearray, origin: AppendOrigin = AppendOrigin.CLIENT) -> None:
     append_as_leader(log, data, 2, origin)
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
 
 
 def _marker(log: PartitionLog, kind: ControlType) -> None:

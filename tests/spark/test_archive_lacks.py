@@ -115,7 +115,7 @@ def test_a_plain_topic_is_restored_without_the_right_to_configs(spark, cluster, 
     invoke(archive, cluster, tmp_path, "--topics", topic)
     cluster.delete_topic(topic)
     monkeypatch.setattr(settings, "alter_configs", denied)
-    monkeypatch.setattr(restored_topics, "default_settings", lambda *_: {})
+    monkeypatch.setattr(restored_topics, "default_settings", lambda *_: settings.Defaults({}, False))
     assert invoke(restore, cluster, tmp_path)[0] == {"records": 1, "mismatches": []}
     assert topic_config(cluster, topic, "retention.bytes") == "-1"
 

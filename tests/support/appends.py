@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Any
 
-from odradek.log.partition.leader_appends import LogAppendInfo, Run, is_flush_due, write_run
+from odradek.log.partition.leader_appends import LogAppendInfo, Run
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.entry import VerificationGuard
 from odradek.log.records.append_types import AppendOrigin, refused
@@ -31,8 +31,8 @@ def append_run(
     run = Run(origin, lambda _: False)
     run.guards, run.transaction_versions = dict(enumerate(guards)), dict(enumerate(transaction_versions))
     run.batches = {number: checked(log, records, origin) for number, records in enumerate(batches)}
-    write_run(log, run, run.batches, leader_epoch)
-    if is_flush_due(log):
+    log.append_as_leader(run, run.batches, leader_epoch)
+    if log.is_flush_due():
         log.flush()
     return run
 

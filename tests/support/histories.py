@@ -124,7 +124,7 @@ def recovered(directory, rng, pair, clock):
     )
     environment = LogEnvironment(clock, ManualScheduler(clock), chance=SeededChance(1))
     log = open_log(str(directory), config, environment, LoadOptions(clean=False))
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
     log.roll()
     return log
 

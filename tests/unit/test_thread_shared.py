@@ -109,7 +109,7 @@ def test_appends_reads_and_rolls(tmp_path: Path) -> None:
         if number < writers:
             for item in range(each):
                 append(log, b"%d-%d" % (number, item) * 5)
-                log.update_high_watermark(log.log_end_offset)
+                log.offsets.update_high_watermark(log.log_end_offset)
                 if item % 40 == 39:
                     log.roll()
             if writing.wait(60) == 0:
@@ -225,7 +225,7 @@ def test_fetcher_state() -> None:
     """Partitions are added, removed and looked at while a round is under way."""
     asked: list[int] = []
     log: Any = SimpleNamespace(latest_epoch=3, start=NEW, log_start_offset=0, high_watermark=5, log_end_offset=5)
-    log.stored_start, log.config = 0, SimpleNamespace(syncs_by_default=False)
+    log.start_file, log.config = SimpleNamespace(stored_start=0), SimpleNamespace(syncs_by_default=False)
     log.parent_dir, log.topic_partition = "data", TopicPartition("t", 0)
     log.env = SimpleNamespace(disks=DiskWatch(CLOCK))
     log.local = SimpleNamespace(directory="data/t-0", topic_partition=log.topic_partition)

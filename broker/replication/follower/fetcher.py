@@ -285,8 +285,9 @@ class ReplicaFetcher:
         max_bytes: int | None = self._partition_max_bytes
         if self._reserves.is_tight and (max_bytes := self._room.max_bytes(log, state)) is None:
             return None
-        if (start := log.stored_start) != log.start.offset:  # DeleteRecords waits for the start that is told here
-            log.env.disks[log.parent_dir].submit(Lane.URGENT, log.store_start, [tp])
+        # DeleteRecords waits for the start that is told here.
+        if (start := log.start_file.stored_start) != log.start.offset:
+            log.env.disks[log.parent_dir].submit(Lane.URGENT, log.start_file.store, [tp])
             self._storing.append(tp)
         if log.config.syncs_by_default and log.local.synced[0] < log.local.end[0]:
             self._syncs.unsynced[log] = partition
@@ -419,10 +420,10 @@ class ReplicaFetcher:
         mark, start = answer.high_watermark, answer.log_start_offset
         with partition.lock:
             log = partition.log or log
-            if mark != (before := log.high_watermark) and log.update_high_watermark(mark) != before:
+            if mark != (before := log.high_watermark) and log.offsets.update_high_watermark(mark) != before:
                 self._moved_high_watermarks.append(tp)
             if start > log.start.deleted_below:
-                log.maybe_increment_log_start_offset(start, "leader offset increment")
+                log.offsets.maybe_increment_log_start_offset(start, "leader offset increment")
         has_new_start = log.start.offset != self._wanted.partitions[tp].log_start_offset
         lag = mark - next_offset if mark > next_offset else 0
         if answer.records or has_new_start or lag != state.lag or state.delay_until_ms:

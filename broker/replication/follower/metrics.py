@@ -50,8 +50,8 @@ class FetcherLagMetrics:
         self._states = states
 
     def add(self, partition: TopicPartition) -> None:
-        self._family.add(_Lag(self._states, partition), self._fetcher, partition.topic, str(partition.partition))
+        self._family.add(_Lag(self._states, partition), (self._fetcher, *partition))
 
     def remove(self, partitions: Iterable[TopicPartition]) -> None:
         for partition in partitions:
-            self._family.remove(self._fetcher, partition.topic, str(partition.partition))
+            self._family.remove((self._fetcher, *partition))

@@ -39,7 +39,7 @@ class FollowerSyncs:
         """
         logs, self.unsynced = self.unsynced, {}
         with self._ended:
-            new = {log: each for log, each in logs.items() if log not in self._running and not log.has_failed}
+            new = {log: each for log, each in logs.items() if log not in self._running and not log.access.has_failed}
             self._running.update(new)
             self._awaited.update(new)
         self._request(new)

@@ -98,7 +98,7 @@ class Doubts:
         """Work out the doubt about a log that has just been loaded. `was` is what a clean stop has recorded of it."""
         tp = log.topic_partition
         doubt = _doubt_of(log, was, high_watermarks.initial(log, tp))
-        log.is_shortened = False  # the doubt stands for it from now on
+        log.losses.is_shortened = False  # the doubt stands for it from now on
         if self._has_stored_loss(tp):
             doubt = Doubt.LOST
         self._pending[tp] = doubt
@@ -120,11 +120,11 @@ class Doubts:
         That means that bytes have gone since a clean stop.
         """
         with suppress(StorageError):  # reported: its directory goes offline
-            if gaps := log.reading(lambda: gaps_between(log.local.segments, log.local_log_start_offset)):
+            if gaps := log.access.reading(lambda: gaps_between(log.local.segments, log.local_log_start_offset)):
                 start = 0 if has_shrunk else compacted_below(log, self._logs.first_dirty_offset(log), reads=False)
                 cause, damage = (
                     LossCause.SHRUNK if has_shrunk else LossCause.UNEXPLAINED,
-                    log.missing.of(LossCause.DAMAGE),
+                    log.losses.missing.of(LossCause.DAMAGE),
                 )
                 found = [Missing(cause, gap) for gap in gaps if gap.start >= start and not overlaps(gap, damage)]
                 change_gaps(log, lambda known: (*known, *found))
@@ -210,11 +210,11 @@ def _inherit_start(log: PartitionLog) -> None:
     second = segments.higher(first)
     first_segment = range(first, log.log_end_offset if second is None else second.base_offset)
     is_inside_epoch = cut is not None and epochs.epoch_at(cut - 1) == epochs.epoch_at(cut)
-    log.change_start(Inherited(first_segment, cut, is_inside_epoch))
+    log.offsets.change_start(Inherited(first_segment, cut, is_inside_epoch))
 
 
 def _doubt_of(log: PartitionLog, stopped: StoppedLog | None, high_watermark: int) -> Doubt:
-    if log.is_shortened or log.log_end_offset < high_watermark:
+    if log.losses.is_shortened or log.log_end_offset < high_watermark:
         return Doubt.LOST
     if stopped is None:
         return Doubt.UNSURE

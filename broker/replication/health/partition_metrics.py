@@ -28,7 +28,7 @@ def _values(partition: Partition) -> tuple[float, ...]:
     replaced as a whole.
     """
     log = partition.log
-    lag = 0 if log is None else log.last_stable_offset_lag
+    lag = 0 if log is None else log.offsets.last_stable_offset_lag
     if not partition.replica.is_leader:
         return 0, 0, 0, 0, 0, lag
     in_sync, replicas = len(partition.isr_state.isr), partition.replication_factor
@@ -47,11 +47,10 @@ class PartitionMetrics:
         self._family = metrics.family(_GROUP, _TYPE, ("topic", "partition"), _NAMES, _values)
 
     def add(self, partition: Partition) -> None:
-        tp = partition.topic_partition
-        self._family.add(partition, tp.topic, str(tp.partition))
+        self._family.add(partition, partition.topic_partition)
 
     def remove(self, tp: TopicPartition) -> None:
-        self._family.remove(tp.topic, str(tp.partition))
+        self._family.remove(tp)
 
 
 COUNTS = (

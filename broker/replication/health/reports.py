@@ -90,11 +90,11 @@ def _report(partition: Partition) -> Report:
         report.resigns |= report.lacks_log and own.is_in_isr
         return report
     start, end = log.log_start_offset, log.log_end_offset
-    if log.gap_offset is not None and log.gap_offset >= partition.environment.log_manager.first_dirty_offset(log):
-        end = log.gap_offset
+    if (gap := log.losses.gap_offset) is not None and gap >= partition.environment.log_manager.first_dirty_offset(log):
+        end = gap
     report.doubt, report.recorded_start, report.led_up_to = own.doubt, log.recorded_start, own.led_up_to
     report.missing_front = start - log.recorded_start
-    report.missing_inside = sum(len(gap) for gap in log.missing.of(*GAPS) if gap.stop <= end)
+    report.missing_inside = sum(len(gap) for gap in log.losses.missing.of(*GAPS) if gap.stop <= end)
     report.missing_inside += sum(each.last_offset + 1 - each.first_offset for each in damage_of(log))
     # A log start offset raises the end and the high watermark, also if it is false.
     report.end_offset = end if end > start else log.recorded_start
@@ -111,7 +111,7 @@ def _report(partition: Partition) -> Report:
 def _epoch_at(log: PartitionLog, offset: int) -> int:
     """The leader epoch at `offset`, or -1. The batch has the last word: the file of the epochs has no checksum."""
     with suppress(StorageError):
-        if (stored := log.reading(lambda: stored_epoch(log.local.segments, offset))) is not None:
+        if (stored := log.access.reading(lambda: stored_epoch(log.local.segments, offset))) is not None:
             return stored.epoch
     epoch = log.leader_epoch_cache.epoch_at(offset)
     return -1 if epoch is None else epoch

@@ -33,7 +33,7 @@ def is_counted_on(partitions: Partitions, metadata: MetadataCache) -> bool:
     """Whether the controller still has a replica of a failed log directory as a leader, or in an ISR beside others."""
     me = metadata.broker_id
     for tp in list(partitions.slots):
-        if partitions.is_offline(tp) or ((log := partitions.get_log(tp)) is not None and log.has_failed):
+        if partitions.is_offline(tp) or ((log := partitions.get_log(tp)) is not None and log.access.has_failed):
             known = metadata.partition_state(*tp)
             is_in_use = known is not None and (known.leader == me or (me in known.isr and len(known.isr) > 1))
             if known is not None and is_in_use and me not in known.offline_replicas:

@@ -65,9 +65,9 @@ def _store_start(partition: Partition) -> None:
     """Make the partition's log start offset durable. Raises NOT_LEADER_OR_FOLLOWER and `StorageError`."""
     if (log := partition.log) is None:
         raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-    log.store_start()
+    log.start_file.store()
     if log.offline and partition.log in (log, None):  # after a move, the new log has stored it
-        raise log.offline_error()
+        raise log.access.offline_error()
 
 
 def _failure(tp: TopicPartition, requested: int, error: Exception) -> DeleteRecordsResult:

@@ -122,12 +122,12 @@ def check_front(partition: Partition) -> None:
         return
     with partition.lock:
         own, followers = partition.replica.state, partition.remote_replicas
-        log.change_start(FollowersFetched(tuple(each.log_start_offset for each in followers.values())))
+        log.offsets.change_start(FollowersFetched(tuple(each.log_start_offset for each in followers.values())))
         members = (each for broker, each in followers.items() if broker in partition.isr_state.isr)
         start = min((each.log_start_offset for each in members if each.log_start_offset >= 0), default=None)
         if start is None or partition.leader_log() is not log:
             return
-        log.lower_unrecorded_start(start)
+        log.offsets.lower_unrecorded_start(start)
         if not log.start.lacking(start) or not own.guidance.is_guarded:
             return
         partition.replica.take(events.LostRecords())
@@ -172,7 +172,7 @@ def propose(
     assert local in isr, f"{name}: {isr} does not include the leader"
     log = partition.log
     # A leader whose directory has failed must keep the followers in the ISR, since one of them will take over.
-    if log is None or log.has_failed:
+    if log is None or log.access.has_failed:
         return None
     own = partition.replica.state
     min_isr = log.config.min_insync_replicas if own.guidance.is_guarded or own.has_eligible else None

@@ -15,7 +15,6 @@ from odradek.controller.zk.znodes.access import ZnodeAccess
 from odradek.controller.zk.znodes.log_starts import LogStart, write_starts
 from odradek.log.partition.start.events import DeletionChecked
 from odradek.log.partition.start.machine import Effect
-from odradek.log.partition.start.owner import take
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.executor import Executor
 
@@ -103,5 +102,5 @@ def _newly_missed(partition: Partition) -> LogStart | None:
     for broker, each in list(partition.remote_replicas.items()):
         is_following = broker in isr and partition.environment.is_alive(broker)
         (following if is_following else absent).append(each.log_start_offset)
-    is_missed = Effect.TELL_ZOOKEEPER in take(log, DeletionChecked(start, tuple(following), tuple(absent)))
+    is_missed = Effect.TELL_ZOOKEEPER in log.start_owner.take(DeletionChecked(start, tuple(following), tuple(absent)))
     return LogStart(log.topic_id, partition.leader_epoch, start) if is_missed else None

@@ -132,7 +132,7 @@ def _from_newest(
 ) -> LogOffsetMetadata | None:
     """Put the records into the result if they are among the log's newest bytes. Returns where they start."""
     newest = log.local.changes.newest
-    if newest is None or log.missing or offset < log.start.offset:
+    if newest is None or log.losses.missing or offset < log.start.offset:
         return None
     if isolation is _TXN_COMMITTED and log.local.segments.active.txn_index.may_have_entries:
         return None
@@ -211,7 +211,7 @@ def start_for_lagging(partition: Partition, data: FetchPartitionData) -> int:
     has_records = 0 <= data.log_start_offset < data.fetch_offset
     if has_records and not log.start.is_inherited:
         with suppress(StorageError):
-            log.lower_unrecorded_start(data.log_start_offset)
+            log.offsets.lower_unrecorded_start(data.log_start_offset)
     return log.deleted_below
 
 
@@ -339,7 +339,7 @@ def delete_records(partition: Partition, requested_offset: int) -> tuple[int, in
         offset = log.high_watermark if requested_offset == -1 else requested_offset
         if offset < 0 or offset > log.high_watermark:
             raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE)
-        log.maybe_increment_log_start_offset(offset, "client delete records deletion")
+        log.offsets.maybe_increment_log_start_offset(offset, "client delete records deletion")
         return offset, partition.low_watermark()
 
 

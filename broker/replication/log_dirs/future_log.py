@@ -59,8 +59,8 @@ def begin(partition: Partition, log_manager: LogManager, directory: str) -> bool
         if partition.future_log is None:
             future = log_manager.get_or_create_log(partition.topic_partition, is_future=True, topic_id=current.topic_id)
             partition.future_log = future
-            if future.gap_offset is not None:
-                partition.truncate_to(future.gap_offset, is_future=True)
+            if future.losses.gap_offset is not None:
+                partition.truncate_to(future.losses.gap_offset, is_future=True)
             if future.latest_epoch is None and future.log_end_offset > current.high_watermark:
                 # Without leader epochs only what is committed is known to be the same.
                 partition.truncate_to(current.high_watermark, is_future=True)
@@ -82,7 +82,7 @@ def copy_slice(partition: Partition, max_bytes: int) -> Slice:
         current, future = partition.log, partition.future_log
         if current is None or future is None:
             return Slice(CopyProgress.GONE)
-        if current.gap_offset is not None:  # a copy would hide the offsets that this replica has to fetch again
+        if current.losses.gap_offset is not None:  # a copy would hide the offsets that this replica has to fetch again
             return Slice(CopyProgress.CAUGHT_UP)
         _align(partition, current, future)
         cuts = partition.truncations
@@ -115,7 +115,11 @@ def waits_for_room(partition: Partition) -> bool:
     if (future := partition.future_log) is None or admit(Use.GROW, future) is GO:
         return False
     with partition.lock:
-        if (current := partition.log) is not None and partition.future_log is future and current.gap_offset is None:
+        if (
+            (current := partition.log) is not None
+            and partition.future_log is future
+            and current.losses.gap_offset is None
+        ):
             _align(partition, current, future)
             _follow_offsets(current, future)
     return True
@@ -129,7 +133,7 @@ def exchange(partition: Partition, log_manager: LogManager, max_bytes: int) -> b
     """
     with partition.lock:
         current, future = partition.log, partition.future_log
-        if current is None or future is None or current.gap_offset is not None:
+        if current is None or future is None or current.losses.gap_offset is not None:
             return False
         _align(partition, current, future)
         if future.log_end_offset < current.log_end_offset:
@@ -140,11 +144,11 @@ def exchange(partition: Partition, log_manager: LogManager, max_bytes: int) -> b
         for entry in current.leader_epoch_cache.entries:
             # An epoch in which nothing was written yet is known by no batch.
             if future.latest_epoch is None or entry.epoch > future.latest_epoch:
-                future.maybe_assign_epoch_start_offset(entry.epoch, entry.start_offset)
+                future.leader_epoch_cache.assign(entry.epoch, entry.start_offset, has_batch=False)
         copy_removals(current, future)
         future.notes = current.notes
-        future.change_start(Moved(current.start))
-        future.store_start()  # or a crash would forget which records were deleted
+        future.offsets.change_start(Moved(current.start))
+        future.start_file.store()  # or a crash would forget which records were deleted
         try:
             log_manager.moves.replace_current(partition.topic_partition)
         except HeldError:
@@ -215,12 +219,12 @@ def _append(partition: Partition, current: PartitionLog, future: PartitionLog, d
 
 def _follow_offsets(current: PartitionLog, future: PartitionLog) -> None:
     if future.high_watermark != current.high_watermark:
-        future.update_high_watermark(current.high_watermark)
+        future.offsets.update_high_watermark(current.high_watermark)
     start = current.start
     if future.deleted_below < start.deleted_below <= future.high_watermark:
-        future.maybe_increment_log_start_offset(start.deleted_below, "following the current log's start offset")
+        future.offsets.maybe_increment_log_start_offset(start.deleted_below, "following the current log's start offset")
     if future.recorded_start < start.recorded <= future.high_watermark:
-        future.pass_missing_files(start.recorded, "following the current log's start offset")
+        future.offsets.pass_missing_files(start.recorded, "following the current log's start offset")
     if future.log_start_offset < start.offset <= future.high_watermark:
         with future.lock:
-            future.set_log_start_offset(start.offset)
+            future.offsets.set_log_start_offset(start.offset)

@@ -156,7 +156,7 @@ class Attempt:
         log = self._log
         key = base_offset, log.local.truncations
         check = self._checks.get(key)
-        if check is None or check.damage != [each for each in log.damage if each.segment == base_offset]:
+        if check is None or check.damage != [each for each in log.losses.damage if each.segment == base_offset]:
             check = scrub_segment(log, base_offset)
         if check is None or not check.damage:
             return

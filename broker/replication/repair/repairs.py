@@ -216,7 +216,7 @@ def _needs_repair(partition: Partition) -> bool:
 
 
 def _has_faults(partition: Partition, log: PartitionLog) -> bool:
-    return bool(log.missing and (log.missing.of(*GAPS) or damage_of(log))) or _lacks_front(partition, log)
+    return bool(log.losses.missing and (log.losses.missing.of(*GAPS) or damage_of(log))) or _lacks_front(partition, log)
 
 
 def _compare_gaps(logs: LogManager, log: PartitionLog, copies: Copies) -> None:
@@ -230,7 +230,7 @@ def _compare_gaps(logs: LogManager, log: PartitionLog, copies: Copies) -> None:
     """
     held: dict[range, Copy] = {}
     undecided = []
-    for gap in log.missing.of(*GAPS):
+    for gap in log.losses.missing.of(*GAPS):
         offsets = range(max(gap.start, log.local_log_start_offset), min(gap.stop, log.log_end_offset))
         answers = [_has_records(copy, offsets) for copy in copies.all] if offsets else []
         if any(answers):
@@ -238,7 +238,7 @@ def _compare_gaps(logs: LogManager, log: PartitionLog, copies: Copies) -> None:
         elif offsets and (copies.unreached or None in answers[: len(copies.replicas)]):
             undecided.append(gap)
     if held:
-        for gap in held if log.missing.of(LossCause.SHRUNK) else _lost(logs, log, copies, held):
+        for gap in held if log.losses.missing.of(LossCause.SHRUNK) else _lost(logs, log, copies, held):
             record_loss(log, gap.start)
     change_gaps(log, lambda known: (each for each in known if each.cause not in GAPS or each.offsets in undecided))
 
@@ -280,7 +280,7 @@ def _front(partition: Partition, log: PartitionLog) -> Front:
 
     Call this before reading the start, or a deletion between the two would look like missing files.
     """
-    is_damaged, replicas = bool(log.missing and damage_of(log)), len(partition.assignment)
+    is_damaged, replicas = bool(log.losses.missing and damage_of(log)), len(partition.assignment)
     return Front(stored_from(log), log.local_log_start_offset, is_damaged, partition.is_leader, replicas)
 
 
@@ -305,11 +305,11 @@ def _pass_lost_front(partition: Partition, log: PartitionLog, copies: Copies) ->
     with partition.lock:
         if log.high_watermark < committed or log.recorded_start != old:
             return  # the answers are out of date
-        effects = log.change_start(answers, "no copy has the earlier segments")
+        effects = log.offsets.change_start(answers, "no copy has the earlier segments")
         if (start := log.recorded_start) == old:
             return
         partition.changes.announce()
-    log.store_start()
+    log.start_file.store()
     if Effect.WARN_OF_LOSS in effects:
         logger.warning(
             "%s: the files of the offsets %d to %d are gone on every replica, so the log now starts at %d",
@@ -331,7 +331,7 @@ def _follow_start(partition: Partition, log: PartitionLog, peers: Peers) -> None
     Fetches carry only deletions.
     """
     leader = partition.leader_id
-    log.change_start(events.LeaderAsked(_front(partition, log)))
+    log.offsets.change_start(events.LeaderAsked(_front(partition, log)))
     try:
         summary = None if leader is None else peers.summary(partition, leader)
     except NO_ANSWER:
@@ -339,7 +339,9 @@ def _follow_start(partition: Partition, log: PartitionLog, peers: Peers) -> None
     with partition.lock:
         for each in () if summary is None else summary.passed:
             passed = events.LeaderPassed(range(each.start, each.end), log.high_watermark)
-            if Effect.ASK_AGAIN in log.change_start(passed, "the leader has found no copy of the earlier segments"):
+            if Effect.ASK_AGAIN in log.offsets.change_start(
+                passed, "the leader has found no copy of the earlier segments"
+            ):
                 return
-        log.change_start(events.LeaderAnswered(_front(partition, log)))
-    log.store_start()
+        log.offsets.change_start(events.LeaderAnswered(_front(partition, log)))
+    log.start_file.store()

@@ -44,7 +44,9 @@ class Acknowledged:
             try:
                 watched(Path.touch, Path(log.directory, MARKER))
             except OSError as error:
-                raise log.access_error(f"marking unreplicated records of {log.topic_partition}", error) from error
+                raise log.access.access_error(
+                    f"marking unreplicated records of {log.topic_partition}", error
+                ) from error
             self._marked_in = log.directory
             log.env.schedule_in(log.parent_dir, "sync-marker", partial(_sync, log.directory))
 
@@ -67,7 +69,7 @@ class Acknowledged:
         if self.exposed_end > log.high_watermark:
             self.mark(log)
         elif self._marked_in is not None:
-            with log.io(f"removing the mark of unreplicated records of {log.topic_partition}"):
+            with log.access.io(f"removing the mark of unreplicated records of {log.topic_partition}"):
                 unlink_if_exists(os.path.join(log.directory, MARKER))
             self._marked_in = None
 

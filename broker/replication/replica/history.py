@@ -28,7 +28,7 @@ def ends_after(log: PartitionLog, leader_epoch: int) -> bool:
     if (log.latest_epoch or 0) <= leader_epoch:
         return False
     segments, end = log.local.segments, log.log_end_offset
-    return log.reading(lambda: proves_epoch_above(segments, log.leader_epoch_cache, end, leader_epoch))
+    return log.access.reading(lambda: proves_epoch_above(segments, log.leader_epoch_cache, end, leader_epoch))
 
 
 def history_at_adoption(log: PartitionLog, leader_epoch: int) -> History:

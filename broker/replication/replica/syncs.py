@@ -33,7 +33,7 @@ class LeaderSyncs:
         required = local.end[0] if local.config.syncs_by_default else self._flush_end
         if local.synced[0] >= required or local.synced[0] >= local.end[0]:
             return local.end
-        if not self._is_syncing and not log.has_failed:
+        if not self._is_syncing and not log.access.has_failed:
             self._is_syncing = True
             self.environment.syncs.request(self, log, run)
         return local.synced

@@ -93,7 +93,7 @@ class Routes:
         if partition is None or log is None:
             return Route(TopicPartition(name or "", index), None, None, error)
         route = Route(partition.topic_partition, partition, log.local.config, error)
-        if not log.metadata_dirty:
+        if not log.metadata_file.is_dirty:
             return self.topics.setdefault(key, (name, {}))[1].setdefault(index, route)
         if may_block:  # the first append to a new log syncs its topic id
             return route

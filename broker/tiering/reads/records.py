@@ -229,7 +229,7 @@ class RecordReads:
                 return found
             if local_start > view.end:
                 return self._refresh(log, start, local_start)
-            later = log.reading(lambda: local.collect_aborted(start, end, local.segments.higher(-1)))
+            later = log.access.reading(lambda: local.collect_aborted(start, end, local.segments.higher(-1)))
             if log.local_log_start_offset == local_start:  # or a deleted segment took its markers along
                 return found + [txn for txn in later if txn.last_offset >= boundary]
 

@@ -35,6 +35,7 @@ from odradek.log.segments.collection import LogSegments
 from odradek.log.segments.offset_index import OffsetPosition
 from odradek.log.segments.segment import LogSegment, delete_segment_files
 from odradek.log.segments.txn_index import AbortedTxn
+from odradek.log.segments.window import CLOSED
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import watched
 from odradek.platform.files import HeldError, remove_tree, waiting_at_most
@@ -194,7 +195,7 @@ class LocalLog:
         """A broker's partition replaces this with its own."""
         self.env = env
         self.log_dir = env.disks[self.parent_dir]
-        self.last_flushed_ms = env.clock.wall_ms()
+        self.last_flushed_ms = segments.active.created_ms
         # A file counts as clean from the start of its sync, so a second flush has to wait for the first.
         self._flush_lock: TracedLock | None = None  # made at the first flush: thousands of logs are idle
         self._reads: RecentReads | None = None
@@ -227,6 +228,11 @@ class LocalLog:
         if self.synced.message_offset >= offset:
             self.synced = self.end
         self.changes.announce()
+
+    def drop_decisions(self) -> None:
+        """Drop the cached decisions that appends rest on, after a change of the settings or the topic id."""
+        self.segments.active.window = CLOSED
+        self.env.revision = object()
 
     # ---- appending
 

@@ -11,7 +11,7 @@ from odradek.log.partition.start.value import Start, Stored
 
 
 class Effect(Flag):
-    """What has to follow a step. `PartitionLog.change_start` does the first group, and its caller the second."""
+    """What has to follow a step. `LogOffsets.change_start` does the first group, and its caller the second."""
 
     NONE = 0
 

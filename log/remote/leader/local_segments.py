@@ -9,9 +9,7 @@ from dataclasses import dataclass
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.files.handles import pread_fully
-from odradek.log.partition.damage import readable_until
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.state import both_locks
 from odradek.log.records.batch import MIN_SIZE_FOR_MAGIC, peek
 from odradek.log.remote import upload
 from odradek.log.remote.leader.writer import Leadership
@@ -43,12 +41,12 @@ def closed_segment(leadership: Leadership, offset: int) -> ClosedSegment | None:
     """The rest of the segment that holds `offset`, if it is closed and lies below the last stable offset."""
     log = leadership.log
     with _reading(leadership), ExitStack() as while_names_stay:
-        with both_locks(log):
+        with log.access.both_locks():
             leadership.check()
             segment, following = log.local.segments.floor(offset), log.local.segments.higher(offset)
             if segment is None or following is None or following.base_offset > log.last_stable_offset:
                 return None
-            if readable_until(log, offset, is_committed=True) < following.base_offset:
+            if log.losses.readable_until(offset, is_committed=True) < following.base_offset:
                 raise CorruptRecordError(f"the segment before offset {following.base_offset} awaits its repair")
             while_names_stay.enter_context(log.files_lock)
             position = 0 if offset == segment.base_offset else segment.position_of(offset)
@@ -59,7 +57,7 @@ def closed_segment(leadership: Leadership, offset: int) -> ClosedSegment | None:
 
 def roll_if_due(log: PartitionLog) -> bool:
     """Close an active segment that has passed `segment.ms`, so that a quiet log is uploaded. Raises `LogError`."""
-    with log.io(f"rolling {log.topic_partition}"), log.lock:
+    with log.access.io(f"rolling {log.topic_partition}"), log.lock:
         if log.offline or log.config.remote_log_copy_disable:
             return False
         active, now_ms = log.active_segment, log.env.clock.wall_ms()
@@ -100,4 +98,4 @@ def _reading(leadership: Leadership) -> Iterator[None]:
         raise CorruptRecordError(str(error)) from error
     except OSError as error:
         leadership.check()
-        raise leadership.log.access_error(f"uploading {leadership.log.topic_partition}", error) from error
+        raise leadership.log.access.access_error(f"uploading {leadership.log.topic_partition}", error) from error

@@ -47,7 +47,7 @@ def apply_local_retention(log: PartitionLog, remote: RemoteLog, is_in_use: Calla
     it. That can take long, so `is_in_use` then says whether the log is still open. Raises `StoreError` and
     `StorageError`.
     """
-    with log.io(f"applying local retention to {log.topic_partition}"), log.lock:
+    with log.access.io(f"applying local retention to {log.topic_partition}"), log.lock:
         has_expired = bool(_uploaded(log, lambda: log.log_end_offset))
     manifest = remote.refresh() if has_expired else None  # an idle replica makes no request
     if not is_in_use():
@@ -69,7 +69,7 @@ def apply_local_retention(log: PartitionLog, remote: RemoteLog, is_in_use: Calla
 def _stored_end(log: PartitionLog, remote: RemoteLog, manifest: Manifest) -> tuple[int, StoreError | None]:
     """The offset below which the store has the objects of the expired local segments, and what it lacks there."""
     covered = verified_end(manifest, log)
-    with log.io(f"applying local retention to {log.topic_partition}"), log.lock:
+    with log.access.io(f"applying local retention to {log.topic_partition}"), log.lock:
         doomed = _uploaded(log, lambda: covered)
         if not doomed:
             return 0, None
@@ -128,7 +128,7 @@ def apply_total_retention(
         return False
     # Until the leader's task has aligned it, the manifest may describe other records at the same offsets.
     uploaded = () if manifest is None else manifest.segments[: manifest.position_of(verified_end(manifest, log))]
-    with log.io(f"applying retention to {log.topic_partition}"):
+    with log.access.io(f"applying retention to {log.topic_partition}"):
         with log.lock:
             if not leadership.is_current():
                 return False
@@ -150,7 +150,9 @@ def apply_total_retention(
         if start <= log.log_start_offset or not may_delete(config):
             return False
         with log.lock:
-            return leadership.is_current() and log.maybe_increment_log_start_offset(start, "retention of both tiers")
+            return leadership.is_current() and log.offsets.maybe_increment_log_start_offset(
+                start, "retention of both tiers"
+            )
 
 
 def leave_store(log: PartitionLog, config: LogConfig) -> None:
@@ -161,7 +163,7 @@ def leave_store(log: PartitionLog, config: LogConfig) -> None:
     with log.lock:
         if log.config is config and config.after_leaving_store is not None and not log.offline:
             if log.local_log_start_offset > log.recorded_start:
-                log.maybe_increment_log_start_offset(log.local_log_start_offset, "tiered storage is disabled")
+                log.offsets.maybe_increment_log_start_offset(log.local_log_start_offset, "tiered storage is disabled")
             log.update_config(config.after_leaving_store)
 
 
@@ -190,7 +192,7 @@ def delete_uploaded_segments(log: PartitionLog, covered_end: Callable[[], int]) 
     `covered_end` is the offset below which the store holds this log's records. It is called under the log's lock and
     must not block. An active segment past local retention is rolled, so that it can be uploaded. Raises `StorageError`.
     """
-    with log.io(f"applying local retention to {log.topic_partition}"):
+    with log.access.io(f"applying local retention to {log.topic_partition}"):
         with log.lock:
             doomed = _uploaded(log, covered_end)
             truncations = log.local.truncations
@@ -255,7 +257,7 @@ def _sync_state(log: PartitionLog, start: int, truncations: int) -> bool:
         if log.offline or log.local.truncations != truncations or not log.config.remote_storage_enable:
             return False
         log.producers.keep_snapshot(start, snapshot)
-    log.flush_leader_epochs()
+    log.epoch_file.flush()
     with log.files_lock:
         if log.offline or log.local.truncations != truncations:
             return False

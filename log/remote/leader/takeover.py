@@ -44,7 +44,7 @@ def take_over(writer: ManifestWriter, reader: Reader) -> int:
     refuse_outdated(writer, found)
     manifest = _with_finished_upload(writer, found)
     if found.manifest is not None and manifest.leader_epoch != UNCLAIMED:
-        log.lower_unrecorded_start(manifest.log_start_offset)
+        log.offsets.lower_unrecorded_start(manifest.log_start_offset)
     with log.lock:
         start, end, is_empty = log.recorded_start, log.log_end_offset, log.log_start_offset == log.log_end_offset
     common = end if is_empty else common_end(writer, reader, manifest)
@@ -137,7 +137,7 @@ def _has_expired(log: PartitionLog, manifest: Manifest) -> bool:
 def _show_front(leadership: Leadership, manifest: Manifest) -> None:
     """A log that has lost its checkpoints starts at its first segment. Serve the store's earlier records again."""
     log = leadership.log
-    with log.io(f"restoring the start of {log.topic_partition}"), log.lock:
+    with log.access.io(f"restoring the start of {log.topic_partition}"), log.lock:
         leadership.check()
         start, own = max(manifest.log_start_offset, log.recorded_start), log.leader_epoch_cache.entries
         if not start < log.log_start_offset <= manifest.end_offset or (epochs := manifest.epochs_before(own)) == [*own]:
@@ -145,7 +145,7 @@ def _show_front(leadership: Leadership, manifest: Manifest) -> None:
         with log.files_lock:
             log.leader_epoch_cache.replace(epochs, start)
             sync_start(log, start)
-        log.lower_unrecorded_start(start)
+        log.offsets.lower_unrecorded_start(start)
 
 
 def _refuse_gap(writer: ManifestWriter, found: Found, manifest: Manifest) -> None:

@@ -237,7 +237,7 @@ class LeaderTask:
             self.leadership.check()
             offset = min(manifest.log_start_offset, log.high_watermark, *(each.start for each in self._local_holes()))
             if offset > log.recorded_start:  # or the manifest may only repeat a start that has passed missing files
-                log.maybe_increment_log_start_offset(offset, "the remote manifest starts there")
+                log.offsets.maybe_increment_log_start_offset(offset, "the remote manifest starts there")
         updated = manifest.starting_at(log.recorded_start)
         if updated is not manifest or self.leadership.describe() != (manifest.partition_count, manifest.configs):
             self._runs_until_sweep = 0

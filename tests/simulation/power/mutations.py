@@ -4,8 +4,8 @@ import sys
 
 from odradek.log.directory.files import DirectoryFiles
 from odradek.log.journal import layout, link, writer
-from odradek.log.partition import durability
-from odradek.log.partition.journaling import LogJournaling
+from odradek.log.partition import stopping
+from odradek.log.partition.journaling import LogJournal
 from odradek.log.partition.local.local_log import LocalLog
 from odradek.log.recovery import journal_replay, unsynced
 from tests.simulation.invariants import Invariant
@@ -46,22 +46,22 @@ def a_round_does_not_sync(patch):
 
 @mutation(Invariant.DURABILITY, "write", "write")
 def a_log_joins_without_a_sync_of_its_segment(patch):
-    skip(patch, LocalLog, "_timed_flush", within="join_journal")
+    skip(patch, LocalLog, "_timed_flush", within="join")
 
 
 @mutation(Invariant.DURABILITY, "write", "write")
 def a_new_term_is_not_synced(patch):
-    skip(patch, link, "full_sync", within="join_journal")
+    skip(patch, link, "full_sync", within="join")
 
 
 @mutation(Invariant.DURABILITY, "write", "write")
 def a_log_joins_without_a_sync_of_its_names(patch):
-    skip(patch, sys.modules[LocalLog.__module__], "fsync_directory", within="join_journal")
+    skip(patch, sys.modules[LocalLog.__module__], "fsync_directory", within="join")
 
 
 @mutation(Invariant.DURABILITY, "write", "write", "empty", "empty")
 def a_checkpoint_syncs_no_segment(patch):
-    patch.setattr(LogJournaling, "sync_journaled", lambda log, offset: None)
+    patch.setattr(LogJournal, "sync_journaled", lambda log, offset: None)
 
 
 @mutation(Invariant.NO_FALSE_ALARM, *["write", "write", "write", "checkpoint"] * 4)
@@ -81,7 +81,7 @@ def the_end_of_a_term_is_not_synced(patch):
 
 @mutation(Invariant.NO_FALSE_ALARM, "write", "write", "compact", "delete_records")
 def a_term_outlasts_its_segment(patch):
-    patch.setattr(LogJournaling, "leave_journal_with", lambda log, closed: None)
+    patch.setattr(LogJournal, "leave_with", lambda log, closed: None)
 
 
 @mutation(Invariant.DURABILITY, "write", "write")
@@ -108,7 +108,7 @@ def one_sync_of_the_log_directory_serves_later_names(patch):
 
 @mutation(Invariant.DURABILITY, "write", "roll", "stop", "write", "write")
 def a_clean_stop_syncs_no_names(patch):
-    skip(patch, durability, "fsync_directory", within="flush_for_stop")
+    skip(patch, stopping, "fsync_directory", within="flush_for_stop")
 
 
 if __name__ == "__main__":

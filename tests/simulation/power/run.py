@@ -21,7 +21,6 @@ from odradek.log.cleaner.cleaning_pass import Cleaner
 from odradek.log.deletion.retention import remove_below_start
 from odradek.log.journal import opening, tail
 from odradek.log.journal.layout import BLOCK, HEADS_BYTES, JOURNAL_FILE
-from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.recovery.last_run import LOSSES_FILE
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
@@ -147,7 +146,7 @@ class Run:
     def log(self, tp):
         log = self.machine.manager.get_or_create_log(tp, is_new=True)
         if log.topic_id is None:
-            log.assign_topic_id(self.rng.randbytes(16))
+            log.metadata_file.assign(self.rng.randbytes(16))
         return log
 
     def _append(self, log):
@@ -158,8 +157,8 @@ class Run:
         append(log, value, epoch=self.epoch, key=b"%d" % (offset % KEYS))
 
     def _acknowledge(self, log):
-        log.update_high_watermark(synced := log.local.synced.message_offset)
-        if not log.has_failed:
+        log.offsets.update_high_watermark(synced := log.local.synced.message_offset)
+        if not log.access.has_failed:
             self.promises.kept[log.topic_partition] |= {each for each in contents(log) if each[0] < synced}
 
     def write(self, _):
@@ -219,8 +218,8 @@ class Run:
         offset = self.rng.choice((log.log_end_offset, self.rng.randint(log.log_start_offset, log.log_end_offset)))
 
         def delete():
-            log.maybe_increment_log_start_offset(offset, "a test")
-            log.store_start()
+            log.offsets.maybe_increment_log_start_offset(offset, "a test")
+            log.start_file.store()
             remove_below_start(log)
 
         self._removing(log, lambda each: each[0] < offset, delete)
@@ -236,7 +235,7 @@ class Run:
         while future.log_end_offset < log.log_end_offset:
             if not (data := log.read(future.log_end_offset, 1 << 20, min_one_message=True).records.read()):
                 break
-            append_unflushed(future, data)
+            future.append_as_follower(data)
         manager.moves.replace_current(tp)
 
     def restart(self, _, is_clean=False):

@@ -10,7 +10,7 @@ from odradek.broker.coordinators.groups.records.offset_batches import offsets_ba
 from odradek.broker.requests.caches.decisions import Decisions
 from odradek.broker.requests.caches.routes import Routes
 from odradek.broker.requests.offset_commit.storing import Commits
-from odradek.log.partition import leader_appends
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.network.protocol.uuids import ZERO_UUID
 from tests.simulation.invariants import Invariant
 from tests.simulation.real.brokers import Cluster
@@ -23,7 +23,7 @@ class KeptDecisions:
     def __init__(self, cluster: Cluster, history: History) -> None:
         self._history = history
         self._stale: list[str] = []
-        current, write_leading = Routes.current, leader_appends._write_leading
+        current, write_leading = Routes.current, PartitionLog._write_leading
 
         def checked_routes(routes: Routes) -> Routes:
             found = current(routes)
@@ -35,7 +35,7 @@ class KeptDecisions:
             return write_leading(log, run, batches, leader_epoch)
 
         cluster.patch(Routes, "current", checked_routes)
-        cluster.patch(leader_appends, "_write_leading", checked_write)
+        cluster.patch(PartitionLog, "_write_leading", checked_write)
         self._watch_commits(cluster)
 
     def _watch_commits(self, cluster: Cluster) -> None:
@@ -85,7 +85,7 @@ def stale_routes(kept: Routes) -> list[str]:
                 continue
             new = fresh.find(key, index)
             differing = [each for each in route.__slots__ if getattr(route, each) != getattr(new, each)]
-            if differing or name != fresh.name_of(key) or log.metadata_dirty:
+            if differing or name != fresh.name_of(key) or log.metadata_file.is_dirty:
                 found.append(f"the kept route of {route.tp} is out of date: {differing}")
     return found
 
@@ -110,7 +110,7 @@ def stale_window(log: Any, leader_epoch: int) -> list[str]:
         return []
     due = {
         "an error": log.offline,
-        "its topic id": log.metadata_dirty,
+        "its topic id": log.metadata_file.is_dirty,
         "an epoch entry": leader_epoch >= 0 and log.latest_epoch != leader_epoch,
         "a flush or an index entry": not log.config.is_served_together,
         "a roll": not segment.size or segment.should_roll(latest, last_offset, room, log.env.clock.wall_ms()),

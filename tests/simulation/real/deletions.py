@@ -267,7 +267,7 @@ def an_emptied_replica_keeps_its_start_under_a_leader_of_the_same_history(site):
     site.start(1)
     site.produce(10)
     site.settle(1, 2, 3)
-    site.log(3).maybe_increment_log_start_offset(20, "its own retention has run first")
+    site.log(3).offsets.maybe_increment_log_start_offset(20, "its own retention has run first")
     site.stop(3)
     site.patch(LeaderEndpoint, "list_offsets", lambda *_: {})  # ListOffsets needs an ACL that a follower may lack
     site.start(3)

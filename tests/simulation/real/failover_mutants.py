@@ -244,7 +244,7 @@ def a_shrink_holds_although_it_was_refused(patch):
 def the_high_watermark_waits_for_nobody(patch):
     def advance(self):
         log = self.leader_log()
-        return log is not None and log.maybe_increment_high_watermark(log.local.end) is not None
+        return log is not None and log.offsets.maybe_increment_high_watermark(log.local.end) is not None
 
     patch.setattr(Partition, "maybe_advance_high_watermark", advance)
 
@@ -256,7 +256,7 @@ def a_follower_takes_its_log_end_for_the_high_watermark(patch):
     def append(self, tp, answer, state):
         real(self, tp, answer, state)
         log = self._partitions.get(tp).log
-        log.update_high_watermark(log.log_end_offset)
+        log.offsets.update_high_watermark(log.log_end_offset)
 
     patch.setattr(ReplicaFetcher, "_append", append)
 

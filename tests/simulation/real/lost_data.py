@@ -518,7 +518,7 @@ def a_false_start_deletes_nothing_in_the_remote_store(site):
     site.cluster.config = CONFIG | {key: value for key, value in TIERED.items() if "remote" in key or "features" in key}
     site.cluster.new_store = lambda: MemoryStore(objects)
     site.begin(remote_storage_enable="true", local_retention_bytes=1, min_insync_replicas=1)
-    site.wait(lambda: site.log(1).number_of_segments == 1)
+    site.wait(lambda: len(site.log(1).segments) == 1)
     site.stop(2, 3, 1)
     uploaded = set(objects)
     with site.disk() as (log_dir, _):

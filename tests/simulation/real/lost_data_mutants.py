@@ -158,7 +158,9 @@ def any_log_start_counts_as_recorded(patch):
 
 @mutation(Invariant.OWNED_START, a_recorded_start_outlasts_the_checkpoint)
 def a_second_writer_changes_the_start(patch):
-    patch.setattr(doubts, "stored_history", lambda log: setattr(log, "start", log.start._replace(inherited=1)))
+    patch.setattr(
+        doubts, "stored_history", lambda log: setattr(log.start_owner, "value", log.start._replace(inherited=1))
+    )
 
 
 @mutation(Invariant.DURABILITY, a_recorded_start_outlasts_the_checkpoint)

@@ -30,10 +30,10 @@ from odradek.log.cleaner.offset_map import OffsetMap
 from odradek.log.cleaner.survivors import RetentionRules
 from odradek.log.files import checkpoint
 from odradek.log.management import moves
-from odradek.log.partition import durability, journaling, leader_appends, producer_replay
+from odradek.log.partition import journaling, leader_appends, partition_log, producer_replay, stopping
 from odradek.log.partition.local import local_log
 from odradek.log.partition.local.local_log import LocalLog
-from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.offsets import LogOffsets
 from odradek.log.producers.entry import ProducerAppendInfo, ProducerStateEntry
 from odradek.log.producers.state import ProducerStateManager
 from odradek.log.segments.file_records import FileRecords
@@ -74,7 +74,7 @@ def a_window_outlasts_its_segment(patch: Patch) -> None:
         epoch, size, *others = window_of(segment, leader_epoch)
         return epoch, 2 * size, *others
 
-    patch.setattr(leader_appends, "window_of", wider)
+    patch.setattr(partition_log, "window_of", wider)
 
 
 @mutation(Invariant.IDEMPOTENCE, ONE_BROKER)
@@ -102,7 +102,7 @@ def recovery_forgets_the_producers(patch: Patch) -> None:
 @mutation(Invariant.DURABILITY, ONE_BROKER)
 def names_are_not_synced(patch: Patch) -> None:
     """Of new segments and directories: what is in them is on the disk, and nothing leads to it."""
-    for module in (local_log, durability, journaling, swap, checkpoint):
+    for module in (local_log, partition_log, stopping, journaling, swap, checkpoint):
         patch.setattr(module, "fsync_directory", lambda path: None)
 
 
@@ -195,8 +195,8 @@ def leaders_answer_in_any_epoch(patch: Patch) -> None:
 
 @mutation(Invariant.ISOLATION)
 def undecided_transactions_are_shown(patch: Patch) -> None:
-    patch.setattr(PartitionLog, "last_stable_offset", property(lambda self: self.high_watermark))
-    patch.setattr(PartitionLog, "last_stable_offset_metadata", property(lambda self: self.high_watermark_metadata))
+    patch.setattr(LogOffsets, "last_stable_offset", property(lambda self: self.high_watermark))
+    patch.setattr(LogOffsets, "last_stable_offset_metadata", property(lambda self: self.high_watermark_metadata))
 
 
 @mutation(Invariant.ISOLATION)

@@ -254,7 +254,7 @@ def gaps_of_an_earlier_compaction_are_no_damage(site):
         site.start(1)
         site.check_all()
         assert site.content(1, TABLE) == before
-        assert not site.log(1, TABLE).missing
+        assert not site.log(1, TABLE).losses.missing
 
 
 @script
@@ -306,7 +306,7 @@ def gaps_that_compaction_could_have_left_are_not_repaired(site):
     _forget(site, 1, EVENTS, "*.seal.deleted", "../.odradek_cleanshutdown", f"{2:020d}.*")
     site.start(1)
     site.wait_in_sync()
-    site.wait(lambda: not site.log(1).missing)
+    site.wait(lambda: not site.log(1).losses.missing)
     assert len(_batches(site)) == 6
     site.stop(1)
     _forget(site, 1, EVENTS, "*.seal.deleted", "../.odradek_cleanshutdown", f"{4:020d}.*")
@@ -471,7 +471,7 @@ def a_gap_that_all_replicas_have_is_no_damage(site):
     _lose_a_segment_of_an_earlier_release(site, *BROKERS)
     site.start(*BROKERS)
     site.wait_in_sync()
-    site.wait(lambda: not any(site.log(number).missing for number in BROKERS))
+    site.wait(lambda: not any(site.log(number).losses.missing for number in BROKERS))
 
 
 def _begin_tiered(site, steps=8, **config):
@@ -615,7 +615,7 @@ def _keeps_its_start(site, *numbers):
 @script
 def a_tiered_log_without_its_checkpoints_keeps_what_ends_where_its_files_begin(site):
     _begin_tiered(site, 4, replicas=[1], local_retention_bytes="1")
-    site.wait(lambda: site.log(1).number_of_segments == 1)
+    site.wait(lambda: len(site.log(1).segments) == 1)
     site.stop(1)
     _forget(site, 1, EVENTS, START_CHECKPOINT, "leader-epoch-checkpoint")
     site.start(1)

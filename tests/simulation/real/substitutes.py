@@ -26,7 +26,7 @@ from odradek.broker.coordinators.transactions.state import TransactionMetadata
 from odradek.broker.server import broker_server
 from odradek.log.files import spare_descriptors
 from odradek.log.management import log_table
-from odradek.log.partition import state
+from odradek.log.partition import partition_log
 from odradek.log.partition.local import local_log
 from odradek.log.segments import file_records, index_file, segment, txn_index
 from odradek.network.client import connection
@@ -41,7 +41,17 @@ from tests.simulation.real.server import install_event_loop
 PRODUCT = tuple(
     f"odradek.{name}." for name in ("platform", "timer", "network", "log", "controller", "client", "schemas", "broker")
 )
-_REAL_LOCKS = (file_records, index_file, segment, spare_descriptors, txn_index, state, local_log, log_table, group)
+_REAL_LOCKS = (
+    file_records,
+    index_file,
+    segment,
+    spare_descriptors,
+    txn_index,
+    partition_log,
+    local_log,
+    log_table,
+    group,
+)
 """No thread waits under the traced locks of these modules, unless a disk hangs; see `simulate_all_locks`."""
 Patch = Callable[[Any, str, Any], None]
 

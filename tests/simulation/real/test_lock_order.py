@@ -42,7 +42,7 @@ def test_locks_that_are_not_listed_fail_when_they_close_a_circle(site):
     second = threads.Lock()
     take(site, first, site.log(1).lock)
     take(site, site.log(1).lock, second)
-    with pytest.raises(InvariantBroken, match=r"against the order \w+.first, LogBase.lock, \w+.second"):
+    with pytest.raises(InvariantBroken, match=r"against the order \w+.first, PartitionLog.lock, \w+.second"):
         take(site, second, first)
 
 

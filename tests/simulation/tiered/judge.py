@@ -204,7 +204,7 @@ class Judge:
                     Invariant.REMOTE_COVERAGE,
                     f"{name} starts at {start} and locally at {local_start}, but the store lacks {node}",
                 )
-        if log.gap_offset is None and not any(node.is_lost for node in nodes):
+        if log.losses.gap_offset is None and not any(node.is_lost for node in nodes):
             self._check_producers(name, log, [node for node in nodes if node.base >= tree.highest_log_start])
 
     def _check_producers(self, name: str, log: PartitionLog, nodes: list[Node]) -> None:

@@ -238,7 +238,7 @@ def a_log_start_that_is_not_recorded_deletes(patch: Patch) -> None:
 
     def believing(writer, reader):
         log = writer.leadership.log
-        log.start = log.start._replace(recorded=log.log_start_offset)
+        log.start_owner.value = log.start._replace(recorded=log.log_start_offset)
         return take_over(writer, reader)
 
     patch.setattr(task, "take_over", believing)

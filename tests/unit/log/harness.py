@@ -13,6 +13,7 @@ from odradek.log.partition.leader_appends import LogAppendInfo
 from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.local.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.stopping import flush_for_stop
 from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
 from odradek.log.recovery.loader import LoadOptions, open_log
@@ -55,7 +56,7 @@ class Harness:
 
     def stop(self, log: PartitionLog) -> None:
         """What the manager does with a log at a clean stop."""
-        log.flush_for_stop()
+        flush_for_stop(log)
         log.close()
 
     def tick(self, ms: int = 0) -> None:

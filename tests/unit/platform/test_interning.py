@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from odradek.platform.interning import interned
+from odradek.platform.interning import interned, interned_directory
 
 
 class Pair(NamedTuple):
@@ -24,3 +24,10 @@ def test_equal_values_of_other_types_are_not() -> None:
     assert plain == pair
     assert (type(plain), type(pair)) == (tuple, Pair)
     assert type(interned((7, 8))) is tuple
+
+
+def test_the_directories_of_many_partitions_displace_no_shared_value() -> None:
+    replicas = interned(tuple(range(4, 7)))
+    for number in range(10_000):
+        assert interned_directory(f"/data/t-{number}") is interned_directory(f"/data/t-{number}")
+    assert interned(tuple(range(4, 7))) is replicas

@@ -40,7 +40,7 @@ def prepare_cuts(diverged: Iterable[tuple[Partition | None, int, EpochEndOffset]
     """
     limits, logs = {}, None
     for partition, fetch_offset, leader in diverged:
-        if partition is not None and (log := partition.log) is not None and not log.damage:
+        if partition is not None and (log := partition.log) is not None and not log.losses.damage:
             offset = truncation_target(log, fetch_offset, leader).offset
             if offset >= log.high_watermark:
                 limits[log], logs = offset, partition.environment.log_manager
@@ -155,7 +155,7 @@ class Truncation:
         scrub finds the batch contradicted by the earlier epoch, and the repair sets it aside.
         """
         cache = log.leader_epoch_cache
-        with log.io(f"checking the last leader epoch of {log.topic_partition}"), log.lock:
+        with log.access.io(f"checking the last leader epoch of {log.topic_partition}"), log.lock:
             start = cache.entries[-1].start_offset
             if stored_epoch(log.local.segments, start) != (cache.latest_epoch, log.log_end_offset - 1):
                 return False

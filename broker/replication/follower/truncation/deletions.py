@@ -21,8 +21,8 @@ from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.repair.peers import NO_ANSWER
 from odradek.log.cleaner.compacted import Removals, change_removals, removals_of
 from odradek.log.management.set_aside import superseding
+from odradek.log.partition.notes import CatchUp
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.state import CatchUp
 from odradek.log.records.batch import Buffer
 from odradek.log.records.stored_checks import is_complete
 from odradek.network.protocol.replica_tags import LogSummary
@@ -116,7 +116,7 @@ def _is_stale(partition: Partition, log: PartitionLog, is_first: bool) -> bool:
     if not state.doubt and state.guidance.is_guarded:
         return False  # every cleaner has waited for it
     last = next((each for each in reversed(log.local.segments) if each.size), log.active_segment)
-    written_ms = log.reading(lambda: last.modified_ms)
+    written_ms = log.access.reading(lambda: last.modified_ms)
     if is_first and state.doubt:
-        written_ms = min(written_ms, log.reading(lambda: last.largest_timestamp))
+        written_ms = min(written_ms, log.access.reading(lambda: last.largest_timestamp))
     return log.env.clock.wall_ms() - written_ms >= log.config.delete_retention_ms

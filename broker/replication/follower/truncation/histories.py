@@ -130,7 +130,7 @@ class Histories:
 
         None if either log has none there as its producer sent it.
         """
-        own = log.reading(lambda: stored_batch(log.local.segments, offset))
+        own = log.access.reading(lambda: stored_batch(log.local.segments, offset))
         if own is None or shows_compaction(own, min(offset, own.base_offset)):
             return None
         theirs = self.read(partition, partition.leader_id or 0, offset)

@@ -62,7 +62,7 @@ class FollowerCuts:
         else:
             partition.truncate_fully_and_start_at(leader_start)
         log = partition.log or log
-        log.change_start(StartedOver(recorded, partition.leader_epoch))
+        log.offsets.change_start(StartedOver(recorded, partition.leader_epoch))
         if is_questionable(log):
             announce(log)  # the leader may have passed missing files
 
@@ -98,16 +98,16 @@ class FollowerCuts:
     def _missing_front(self, partition: Partition, log: PartitionLog, leader_start: int) -> range | None:
         with partition.lock:
             is_raised_by_start = log.high_watermark == log.log_start_offset
-            log.lower_unrecorded_start(leader_start)
+            log.offsets.lower_unrecorded_start(leader_start)
             if is_raised_by_start:
-                log.update_high_watermark(log.log_start_offset)
+                log.offsets.update_high_watermark(log.log_start_offset)
         if not (lacking := log.start.lacking(leader_start)):
             return None
         if not self._is_expired(partition, log, leader_start):
             return lacking
         tp, ask = partition.topic_partition, self.truncation.leader.followed.ask
         if ask(tp, log.env.is_config_current, tp, log.topic_id, log.config):  # it waits for ZooKeeper
-            log.maybe_increment_log_start_offset(lacking.stop, "the records before it have expired")
+            log.offsets.maybe_increment_log_start_offset(lacking.stop, "the records before it have expired")
         return None
 
     def _is_expired(self, partition: Partition, log: PartitionLog, leader_start: int) -> bool:

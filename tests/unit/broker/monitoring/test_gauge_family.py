@@ -30,7 +30,7 @@ def test_they_are_what_single_gauges_are() -> None:
     metrics, single = MetricsRegistry(), MetricsRegistry()
     family = metrics.family("g", "t", ("topic", "is-future"), NAMES, read)
     owner = Owner(3)
-    family.add(owner, "a", "true")
+    family.add(owner, ("a", "true"))
     single.gauges_together("g", "t", NAMES, lambda: read(owner), topic="a", is_future="true")
     assert shown(metrics) == shown(single)
     assert len(metrics) == len(single) == 2
@@ -45,15 +45,15 @@ def test_the_last_with_the_same_tags_counts_and_every_change_is_told() -> None:
     metrics = MetricsRegistry()
     family = metrics.family("g", "t", ("topic",), NAMES, read)
     seen = [metrics.changes]
-    family.add(Owner(1), "a")
+    family.add(Owner(1), ("a",))
     seen.append(metrics.changes)
-    metrics.family("g", "t", ("topic",), NAMES, read).add(Owner(2), "a")
+    metrics.family("g", "t", ("topic",), NAMES, read).add(Owner(2), ("a",))
     seen.append(metrics.changes)
     assert metrics.value("g", "t", "Value", topic="a") == 2
-    family.remove("a")
+    family.remove(("a",))
     seen.append(metrics.changes)
     assert len(set(seen)) == len(seen)
-    family.remove("a")
+    family.remove(("a",))
     assert metrics.changes == seen[-1]
     assert not shown(metrics)
 
@@ -69,7 +69,7 @@ def test_one_more_object_takes_no_more_than_its_tags() -> None:
     try:
         before = tracemalloc.get_traced_memory()[0]
         for number, owner in enumerate(owners):
-            family.add(owner, "topic", str(number))
+            family.add(owner, ("topic", number))
         each = (tracemalloc.get_traced_memory()[0] - before) / len(owners)
     finally:
         tracemalloc.stop()

@@ -51,8 +51,8 @@ def broker(tmp_path):
     for log in logs.all_logs():
         for _ in range(5):
             append(log, b"old")
-        log.update_high_watermark(2)
-        log.maybe_increment_log_start_offset(2, "a test")
+        log.offsets.update_high_watermark(2)
+        log.offsets.maybe_increment_log_start_offset(2, "a test")
         log.flush()
         logs.cleaner.manager.update_position(broker.directory, log.topic_partition, 2)
     logs.maintenance.checkpoint(broker.directory)
@@ -165,7 +165,7 @@ def test_these_truncations_also_store_flushes_since_the_last_checkpoint_in_one_w
 def test_a_kill_during_these_truncations_looks_like_no_loss(broker):
     for directory in killed_during(diverge_others, broker):
         logs = Broker(directory).start()
-        assert {(log.log_end_offset, log.is_shortened) for log in logs.all_logs()} <= {(3, False), (5, False)}
+        assert {(log.log_end_offset, log.losses.is_shortened) for log in logs.all_logs()} <= {(3, False), (5, False)}
         logs.shutdown()
 
 

@@ -98,7 +98,7 @@ class TieredBroker(LeadingBroker):
     def write(self, data, number=0, origin=AppendOrigin.CLIENT):
         log = self.log(number)
         append_as_leader(log, data, self.partition.leader_epoch, origin)
-        log.update_high_watermark(log.log_end_offset)
+        log.offsets.update_high_watermark(log.log_end_offset)
 
     def fill(self, count, number=0):
         """Batches of `BATCH` bytes with one record, whose timestamp is `TIME` plus ten times its offset."""

@@ -44,7 +44,7 @@ def test_damage_is_a_problem_until_it_ends(tiered, jobs, read, is_missing, end):
     if end == "copied back":
         tiered.store.objects[key] = good
     else:
-        tiered.log().maybe_increment_log_start_offset(40, "DeleteRecords")
+        tiered.log().offsets.maybe_increment_log_start_offset(40, "DeleteRecords")
         tiered.commit(tiered.remote.manifest.starting_at(40), is_known=False)
     list(jobs._expire())
     assert jobs.problem is None

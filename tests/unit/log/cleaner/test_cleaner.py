@@ -42,7 +42,7 @@ def harness(tmp_path: Path) -> Harness:
 
 def _open(harness: Harness, **kwargs: Any) -> PartitionLog:
     log = harness.open(**kwargs)
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
     return log
 
 
@@ -50,12 +50,12 @@ def _put(log: PartitionLog, *pairs: tuple[bytes | None, bytes | None], timestamp
     records = [Record(i, timestamp, key, value) for i, (key, value) in enumerate(pairs)]
     origin = AppendOrigin.CLIENT if options or all(key is not None for key, _ in pairs) else AppendOrigin.COORDINATOR
     append_as_leader(log, build_batch(records, **options), 0, origin)
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
 
 
 def _marker(log: PartitionLog, kind: ControlType, pid: int = 1, epoch: int = 0) -> None:
     append_as_leader(log, build_end_txn_marker(pid, epoch, EndTxnMarker(kind, 0), 1_000), 0, AppendOrigin.COORDINATOR)
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
 
 
 def _clean(log: PartitionLog, harness: Harness, start: int = 0) -> int:
@@ -97,7 +97,7 @@ def test_last_value_of_each_key_stays(harness: Harness) -> None:
     assert [(key, value[:3]) for _, key, value in _pairs(log)] == [(b"k0", b"v27"), (b"k1", b"v28"), (b"k2", b"v29")]  # type: ignore[index]
     # The next pass joins the small segments that this one has left.
     _clean(log, harness)
-    assert log.number_of_segments < 5
+    assert len(log.segments) < 5
     harness.tick(100_000)
     assert not list(harness.partition_dir.glob("*.deleted"))
     harness.stop(log)
@@ -129,7 +129,7 @@ def test_the_active_segment_and_undecided_data_are_left_alone(harness: Harness) 
     _put(log, (b"k", b"2"), producer_id=1, producer_epoch=0, base_sequence=0, transactional=False)
     log.roll()
     _put(log, (b"k", b"3"))
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
     assert _clean(log, harness) == 2
     assert [value for _, _, value in _pairs(log)] == [b"2", b"3"]
 

@@ -64,7 +64,7 @@ def _filled(directory: Path, config: LogConfig = CONFIG, rounds: int = 120) -> t
             kind = ControlType.ABORT if number % 2 else ControlType.COMMIT
             marker = build_end_txn_marker(7, 0, EndTxnMarker(kind, 0), 1_000)
             append_as_leader(log, marker, 0, AppendOrigin.COORDINATOR)
-        log.update_high_watermark(log.log_end_offset)
+        log.offsets.update_high_watermark(log.log_end_offset)
     log.roll()
     log.flush(force_active=True)
     return harness, log

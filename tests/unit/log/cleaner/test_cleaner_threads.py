@@ -67,7 +67,7 @@ def test_retention_of_compacted_logs(tmp_path: Path) -> None:
     for i in range(12):
         _put(log, (b"k%d" % i, b"x" * 100), timestamp=1)
     _cleaner(log, harness).step()
-    assert log.number_of_segments == 1
+    assert len(log.segments) == 1
     assert log.log_start_offset > 0
 
 
@@ -224,7 +224,7 @@ def test_a_segment_that_spans_too_much_is_split_and_then_cleaned(harness: Harnes
     if crash_at is not None:
         log.close_handles()
         log = _open(harness, clean=False)
-        log.gap_offset = None  # as when the replica becomes leader
+        log.losses.gap_offset = None  # as when the replica becomes leader
         cleaner = _cleaner(log, harness)
     assert not cleaner.manager.is_uncleanable(log)
     assert [r[0] for r in contents(log)] == offsets

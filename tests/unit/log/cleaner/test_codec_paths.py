@@ -41,7 +41,7 @@ def test_the_cleaner_rewrites_batches_without_changing_values(tmp_path, codec, l
         sent = batch([value + b"obsolete", value], keys=[bytes([number])] * 2, timestamps=[now] * 2)
         append_as_leader(log, compressed_batch(sent, codec, level), 0, AppendOrigin.CLIENT)
     log.roll()
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
     cleaner = Cleaner(1 << 20, 0.9, 4096, lambda tp: None, lambda size: None)
     cleaner.clean(log_to_clean(log, cleanable_offsets(log, 0, now), now), now)
     harness.stop(log)

@@ -76,7 +76,7 @@ class CompactedModel(RuleBasedStateMachine):
     def _open(self, *, clean: bool, recovery_point: int = 0) -> None:
         self.log = self.harness.open(clean=clean, recovery_point=recovery_point)
         self.log.producers.config = replace(self.log.producers.config, transaction_verification_enable=False)
-        self.log.update_high_watermark(self.log.log_end_offset)
+        self.log.offsets.update_high_watermark(self.log.log_end_offset)
         # Without a thread: a step of it is a step of the model.
         self.cleaner = LogCleaner(lambda: [self.log], lambda: [str(self.directory)], self.harness.clock)
 
@@ -111,7 +111,7 @@ class CompactedModel(RuleBasedStateMachine):
             self.last_batch[producer] = (self.sequences[producer], info.first_offset, info.last_offset)
             self.sequences[producer] += len(records)
         self.end = info.last_offset + 1
-        self.log.update_high_watermark(self.end)
+        self.log.offsets.update_high_watermark(self.end)
 
     @rule(found=pairs)
     def write(self, found: list[tuple[bytes, bool]]) -> None:
@@ -148,7 +148,7 @@ class CompactedModel(RuleBasedStateMachine):
             if offset >= since and record.producer == producer and record.state == "open":
                 record.state = "committed" if commit else "aborted"
         self.end += 1
-        self.log.update_high_watermark(self.end)
+        self.log.offsets.update_high_watermark(self.end)
 
     @rule(producer=producers)
     def retry(self, producer: int) -> None:

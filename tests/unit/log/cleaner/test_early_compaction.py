@@ -23,7 +23,7 @@ def test_only_busy_logs_of_coordinators_on_a_full_disk(tmp_path, monkeypatch, fr
     logs, disks = {topic: new(manager, TopicPartition(topic, 0)) for topic in sizes}, manager.env.disks
     for topic, log in logs.items():
         append(log, bytes(sizes[topic]), key=b"k")
-        log.update_high_watermark(1)
+        log.offsets.update_high_watermark(1)
     monkeypatch.setattr("os.statvfs", lambda _: SimpleNamespace(f_frsize=1, f_blocks=1 << 30, f_bavail=free))
     disks.coordinators_topics = frozenset({"offsets", "shares", "quiet"})
     disks.reserves.watch([disks[str(tmp_path)]], RESERVE)

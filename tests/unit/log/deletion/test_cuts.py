@@ -57,7 +57,7 @@ def killed_after_each_disk_call(harness, work):
 def checked_records(log):
     """The log's records, once its leader epochs and its producer have been found to agree with them."""
     records, entry = contents(log, log.local_log_start_offset), log.producers.last_entry(PRODUCER)
-    assert log.gap_offset is None
+    assert log.losses.gap_offset is None
     assert (entry and entry.last_sequence) == (records[-1][0] if records else None)
     assert all(log.leader_epoch_cache.epoch_at(offset) == offset // 6 for offset, _ in records)
     log.close()
@@ -144,7 +144,7 @@ def test_a_cut_during_loading_is_finished_after_a_kill(tmp_path, monkeypatch, op
 def test_committed_records_that_are_set_aside_count_until_their_files_go(tmp_path, high_watermark, cut, count):
     harness = filled(tmp_path)
     log = harness.open(log_start_offset=3)
-    log.update_high_watermark(high_watermark)
+    log.offsets.update_high_watermark(high_watermark)
     cut(log)
     assert log.notes.committed_aside == count
     log = harness.open(clean=False)
@@ -169,9 +169,9 @@ def test_a_tail_is_given_up_from_the_start_of_its_first_batch(tmp_path):
 @pytest.mark.parametrize(("offset", "gap"), [(10, 8), (8, None), (2, None)])
 def test_a_cut_at_or_below_a_gap_ends_it(tmp_path, offset, gap):
     log = filled(tmp_path).open()
-    log.gap_offset = 8
+    log.losses.gap_offset = 8
     cuts.cut_tail(log, offset)
-    assert log.gap_offset == gap
+    assert log.losses.gap_offset == gap
 
 
 @pytest.mark.parametrize(

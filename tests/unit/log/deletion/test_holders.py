@@ -44,7 +44,7 @@ def log(harness):
     log = harness.open()
     for _ in range(8):
         append(log, b"x" * 300)
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
     assert segment_bases(log) == [0, 2, 4, 6]
     yield log
     log.close_handles()

@@ -22,14 +22,14 @@ def filled(tmp_path: Path, count: int, **changes: object) -> tuple[Harness, Part
     now = harness.clock.wall_ms()
     for _ in range(count):
         append(log, b"x" * 30, timestamp=now)
-    log.update_high_watermark(count)
+    log.offsets.update_high_watermark(count)
     return harness, log
 
 
 def test_nothing_goes_without_a_limit(tmp_path: Path) -> None:
     _, log = filled(tmp_path, 20)
     assert delete_old_segments(log) == 0
-    assert log.number_of_segments == 7
+    assert len(log.segments) == 7
 
 
 @pytest.mark.parametrize(
@@ -49,7 +49,7 @@ def test_size(tmp_path: Path, limit: int, kept: int) -> None:
     """Ten batches in segments of 3, 3, 3 and 1: a segment goes if what is left is not below the limit."""
     _, log = filled(tmp_path, 10, retention_bytes=limit)
     deleted = delete_old_segments(log)
-    assert log.number_of_segments == max(kept, 1)
+    assert len(log.segments) == max(kept, 1)
     assert deleted == 4 - kept
     if kept == 0:
         # A log always has a segment, and it keeps the end offset.
@@ -63,7 +63,7 @@ def test_the_default_counts_from_the_later_of_timestamp_and_arrival(tmp_path: Pa
     harness, log = filled(tmp_path, 0, retention_ms=1000, retains_from_arrival=True)
     harness.tick(10_000)
     append(log, b"x", timestamp=harness.clock.wall_ms() + dated_ms)
-    log.update_high_watermark(1)
+    log.offsets.update_high_watermark(1)
     log.active_segment.set_modified(harness.clock.wall_ms())
     harness.tick(1000 + max(dated_ms, 0))
     assert delete_old_segments(log) == 0
@@ -87,7 +87,7 @@ def test_time(tmp_path: Path) -> None:
     harness.tick(1)
     for _ in range(2):
         append(log, b"x" * 30, timestamp=harness.clock.wall_ms())
-    log.update_high_watermark(12)
+    log.offsets.update_high_watermark(12)
     assert delete_old_segments(log) == 3
     assert segment_bases(log) == [9]
     assert [o for o, _ in contents(log)] == [9, 10, 11]
@@ -105,7 +105,7 @@ def test_time_stops_at_the_first_that_is_young_enough(tmp_path: Path) -> None:
     for age in (-500, 5000, 5000):
         for _ in range(3):
             append(log, b"x" * 30, timestamp=harness.clock.wall_ms() - age)
-    log.update_high_watermark(12)
+    log.offsets.update_high_watermark(12)
     harness.tick(1001)
     assert delete_old_segments(log) == 1
     assert log.log_start_offset == 3
@@ -116,7 +116,7 @@ def test_time_without_timestamps_goes_by_the_file(tmp_path: Path) -> None:
     log = harness.open()
     for _ in range(6):
         append(log, b"x" * 30, timestamp=-1)
-    log.update_high_watermark(6)
+    log.offsets.update_high_watermark(6)
     now = harness.clock.wall_ms() / 1000
     for segment, age in zip(log.segments, (5, 0), strict=True):
         os.utime(segment.path, (now - age, now - age))
@@ -128,7 +128,7 @@ def test_nothing_above_the_high_watermark_goes(tmp_path: Path) -> None:
     harness, log = filled(tmp_path, 0, retention_bytes=0)
     for _ in range(10):
         append(log, b"x" * 30, timestamp=harness.clock.wall_ms())
-    log.update_high_watermark(5)
+    log.offsets.update_high_watermark(5)
     assert delete_old_segments(log) == 1
     assert log.log_start_offset == 3
 
@@ -136,7 +136,7 @@ def test_nothing_above_the_high_watermark_goes(tmp_path: Path) -> None:
 def test_log_start_offset_whatever_the_policy(tmp_path: Path) -> None:
     harness, log = filled(tmp_path, 10, cleanup_policy=frozenset({"compact"}), retention_bytes=0, retention_ms=0)
     assert delete_old_segments(log) == 0
-    log.maybe_increment_log_start_offset(6, "test")
+    log.offsets.maybe_increment_log_start_offset(6, "test")
     assert delete_old_segments(log) == 2
     assert segment_bases(log) == [6, 9]
     assert log.log_start_offset == 6

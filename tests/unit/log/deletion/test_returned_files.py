@@ -6,7 +6,8 @@ from odradek.log.deletion import cuts
 from odradek.log.deletion.retention import delete_old_segments
 from odradek.log.files.checkpoint import write_recorded_start
 from odradek.log.management.set_aside import copy_set_aside, has_same_set_aside, remove_set_aside
-from odradek.log.partition.damage import seal_segment, stored_from
+from odradek.log.partition.damage import stored_from
+from odradek.log.partition.local.sealing import seal_segment
 from tests.unit.log.deletion.test_cuts import RECORDS, filled, killed_after_each_disk_call
 from tests.unit.log.harness import Harness, contents, files_of
 from tests.unit.log.partition.test_recorded_start import opened
@@ -21,10 +22,10 @@ class Parked:
         self.harness = harness = filled(tmp_path / "log")
         harness.env.seals_segments = True
         log = opened(harness)
-        log.maybe_increment_log_start_offset(deleted_before, "DeleteRecords")
-        log.store_start()
+        log.offsets.maybe_increment_log_start_offset(deleted_before, "DeleteRecords")
+        log.start_file.store()
         for segment in log.segments:
-            seal_segment(log, segment)
+            seal_segment(log.access, segment)
         harness.stop(log)
         paths = [path for base in (0, 6) for path in harness.partition_dir.glob(f"{base:020d}{pattern}")]
         self.files = {path: path.read_bytes() for path in paths}
@@ -32,9 +33,9 @@ class Parked:
         for path in paths:
             path.unlink()
         self.log = opened(harness)
-        self.log.pass_missing_files(stored_from(self.log), "no copy")
+        self.log.offsets.pass_missing_files(stored_from(self.log), "no copy")
         assert self.log.recorded_start == START
-        self.log.store_start()
+        self.log.start_file.store()
 
     def put_back(self, only=""):
         for path, data in self.files.items():
@@ -42,7 +43,7 @@ class Parked:
                 path.write_bytes(data)
 
     def restart(self, **options):
-        self.log.store_start()
+        self.log.start_file.store()
         self.harness.stop(self.log)
         self.log = opened(self.harness, **options)
 
@@ -69,7 +70,7 @@ def test_files_that_return_are_set_aside_and_not_served(tmp_path, pattern, only,
     parked.harness.tick(10**6)
     assert set_aside(parked.harness) == dict(zip(["committed-0-5", "committed-6-11"], parked.segments, strict=True))
     assert (bases(parked.harness), parked.log.notes.committed_aside) == ([12, 18], START)
-    parked.log.lower_unrecorded_start(0)
+    parked.log.offsets.lower_unrecorded_start(0)
     assert contents(parked.log) == RECORDS[START:]
     assert not parked.harness.failures
 
@@ -95,7 +96,7 @@ def test_nothing_is_set_aside_while_nothing_returns(tmp_path, pattern):
 )
 def test_records_that_were_deleted_are_not_kept(tmp_path, before, after, kept, is_running):
     parked = Parked(tmp_path, deleted_before=before)
-    parked.log.maybe_increment_log_start_offset(after, "DeleteRecords")
+    parked.log.offsets.maybe_increment_log_start_offset(after, "DeleteRecords")
     parked.put_back()
     if is_running:
         delete_old_segments(parked.log)
@@ -109,7 +110,7 @@ def test_records_that_were_deleted_are_not_kept(tmp_path, before, after, kept, i
 @pytest.mark.parametrize(("deleted", "kept"), [(0, ["committed-0-5"]), (8, [])])
 def test_a_file_that_returns_alone_is_judged_by_its_own_records(tmp_path, deleted, kept, is_running):
     parked = Parked(tmp_path)
-    parked.log.maybe_increment_log_start_offset(deleted, "DeleteRecords")
+    parked.log.offsets.maybe_increment_log_start_offset(deleted, "DeleteRecords")
     parked.put_back(f"{0:020d}")
     if is_running:
         delete_old_segments(parked.log)
@@ -131,7 +132,7 @@ def test_a_later_deletion_leaves_the_files_that_are_set_aside(tmp_path):
     parked = Parked(tmp_path)
     parked.put_back()
     parked.restart()
-    parked.log.maybe_increment_log_start_offset(18, "DeleteRecords")
+    parked.log.offsets.maybe_increment_log_start_offset(18, "DeleteRecords")
     assert delete_old_segments(parked.log) == 1
     assert list(set_aside(parked.harness).values()) == parked.segments
 
@@ -152,13 +153,13 @@ def test_a_kill_at_any_step_of_recording_a_start_never_takes_a_loss_for_a_deleti
     log = opened(harness)
 
     def work():
-        log.pass_missing_files(6, "no copy")
-        log.store_start()
-        log.maybe_increment_log_start_offset(3, "DeleteRecords")
-        log.pass_missing_files(12, "no copy")
-        log.store_start()
-        log.maybe_increment_log_start_offset(18, "DeleteRecords")
-        log.store_start()
+        log.offsets.pass_missing_files(6, "no copy")
+        log.start_file.store()
+        log.offsets.maybe_increment_log_start_offset(3, "DeleteRecords")
+        log.offsets.pass_missing_files(12, "no copy")
+        log.start_file.store()
+        log.offsets.maybe_increment_log_start_offset(18, "DeleteRecords")
+        log.start_file.store()
 
     _, copies = killed_after_each_disk_call(harness, work)
     found = {(each.deleted_below, each.recorded_start) for each in (opened(copy, clean=False) for copy in copies)}

@@ -60,7 +60,7 @@ def test_a_time_index_of_zeros_is_rebuilt_instead_of_expiring_its_segment(harnes
     harness.stop(log)
     (harness.partition_dir / FIRST_TIME_INDEX).write_bytes(bytes(12 * entries))
     log = harness.open(clean=False, recovery_point=1)
-    log.update_high_watermark(1)
+    log.offsets.update_high_watermark(1)
     assert log.segments[0].max_timestamp.timestamp == timestamp
     assert delete_old_segments(log) == 0
     assert contents(log) == [(0, b"one")]

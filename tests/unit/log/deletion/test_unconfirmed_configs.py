@@ -15,7 +15,7 @@ COMPACTED = replace(SMALL, cleanup_policy=frozenset({"compact"}), min_cleanable_
 def write(log, *values):
     for value in values:
         append(log, value, timestamp=1)
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
     return log
 
 
@@ -42,7 +42,7 @@ def test_nothing_is_asked_without_cause_or_for_records_below_the_log_start(tmp_p
     harness = Harness(tmp_path, replace(SMALL, retention_ms=-1))
     log = write(harness.open(), b"deleted")
     log.roll()
-    write(log, b"kept").maybe_increment_log_start_offset(1, "DeleteRecords")
+    write(log, b"kept").offsets.maybe_increment_log_start_offset(1, "DeleteRecords")
     harness.env.is_config_current = lambda *_: pytest.fail("asked")
     assert delete_old_segments(log) == 1
 

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given
@@ -143,12 +144,12 @@ def test_the_epoch_file_follows(tmp_path: Path) -> None:
     cache.assign(3, 120)
     path = tmp_path / "leader-epoch-checkpoint"
     assert path.read_text() == "0\n2\n0 0\n3 120\n"
-    asked: list[None] = []
+    asked: list[bool] = []
     cache = LeaderEpochCache(leader_epoch_checkpoint(tmp_path))
-    cache.defer = lambda: asked.append(None)
+    cache.writer = SimpleNamespace(store_soon=asked.append)
     cache.truncate_from_end(120)
     cache.assign(4, 130)
-    assert len(asked) == 2
+    assert asked == [True, False]
     assert path.read_text() == "0\n2\n0 0\n3 120\n"
     cache.flush()
     assert path.read_text() == "0\n2\n0 0\n4 130\n"

@@ -24,7 +24,7 @@ def work_without_descriptors(directory):
         lambda: broker.tick(0),
         lambda: append(log, b"after"),
         lambda: manager.maintenance.checkpoint(directory),
-        lambda: manager.get_or_create_log(A1, topic_id=b"i" * 16).maybe_flush_metadata_file(),
+        lambda: manager.get_or_create_log(A1, topic_id=b"i" * 16).metadata_file.maybe_flush(),
         lambda: manager.async_delete(A1),
         lambda: broker.tick(120_000),
     ):

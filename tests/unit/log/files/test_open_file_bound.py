@@ -13,8 +13,7 @@ import pytest
 
 from odradek.log.errors import NoDescriptorError
 from odradek.log.files.open_file_bound import MAX_OPEN_FILES, OpenFileBound, open_files_for
-from odradek.log.partition import durability
-from odradek.log.partition.follower_appends import append_unflushed
+from odradek.log.partition import partition_log
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.recovery.loader import open_log
 from odradek.log.segments.txn_index import AbortedTxn, TransactionIndex
@@ -110,7 +109,7 @@ def test_a_follower_without_a_descriptor_keeps_no_epoch_of_what_it_could_not_wri
     log = Harness(tmp_path).open()
     allow_descriptors(monkeypatch, tmp_path, 0)
     with pytest.raises(NoDescriptorError):
-        append_unflushed(log, batch(VALUE, partition_leader_epoch=5))
+        log.append_as_follower(batch(VALUE, partition_leader_epoch=5))
     assert log.latest_epoch is None
 
 
@@ -128,7 +127,7 @@ def test_a_flush_beside_a_rename_is_no_failure_of_the_disk(tmp_path: Path, monke
             flusher.start()
             flusher.join(0.2)
 
-    monkeypatch.setattr(durability, "fsync_directory", flush_in_between)
+    monkeypatch.setattr(partition_log, "fsync_directory", flush_in_between)
     log.rename_dir(f"topic-0.{'0' * 32}-delete")
     flusher.join()
     assert harness.failures == []

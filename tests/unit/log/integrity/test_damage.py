@@ -16,8 +16,9 @@ from odradek.log.files.damage_file import Damage
 from odradek.log.integrity.scrubbing import inspect_segment, scrub_segment
 from odradek.log.integrity.segment_files import reopen_files
 from odradek.log.management.splice import holes_of, record_loss
-from odradek.log.partition.damage import damage_of, report_damage, seal_segment
+from odradek.log.partition.damage import damage_of, report_damage
 from odradek.log.partition.local.fetch_data import FetchIsolation
+from odradek.log.partition.local.sealing import seal_segment
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.old_formats import encode_wrapper
@@ -66,7 +67,7 @@ def test_an_intact_log_has_no_findings(harness, log, is_compacted):
     if is_compacted:
         _clean(log, harness)
     for _ in range(2):
-        assert [(check.damage, check.faults) for check in scrub(log)] == [([], {})] * log.number_of_segments
+        assert [(check.damage, check.faults) for check in scrub(log)] == [([], {})] * len(log.segments)
 
 
 @pytest.mark.parametrize("is_compacted", [False, True])
@@ -172,7 +173,7 @@ def test_a_changed_offset_of_the_last_batch_does_not_become_the_log_end(harness)
     data[second - 1] ^= 0x01  # alone, the other change could be a segment of an old broker, which is split
     path.write_bytes(data)
     log = _open(harness, recovery_point=0)
-    assert (log.log_end_offset, log.is_shortened) == (2, True)
+    assert (log.log_end_offset, log.losses.is_shortened) == (2, True)
     assert next(harness.partition_dir.glob("*.salvaged")).read_bytes() == data[third:]
 
 
@@ -186,7 +187,7 @@ def test_a_flushed_last_batch_with_a_changed_header_is_damage_and_keeps_its_offs
     path.write_bytes(data)
     for _ in range(2):
         log = _open(harness, recovery_point=3)
-        assert (log.log_end_offset, log.is_shortened, damaged_offsets(log)) == (3, False, [2])
+        assert (log.log_end_offset, log.losses.is_shortened, damaged_offsets(log)) == (3, False, [2])
         assert path.read_bytes() == data
         harness.stop(log)
 
@@ -199,14 +200,14 @@ def test_the_recovery_point_of_another_log_cuts_no_intact_batches(harness, recov
         _put(log, (b"a", b"value"), (b"b", b"value"))
     harness.stop(log)
     log = _open(harness, recovery_point=recovery_point)
-    assert (log.log_end_offset, log.is_shortened, damaged_offsets(log)) == (6, False, [])
+    assert (log.log_end_offset, log.losses.is_shortened, damaged_offsets(log)) == (6, False, [])
 
 
 def test_a_flushed_last_batch_without_its_end_is_cut(harness):
     path, data, _, third = _stopped_with_three_batches(harness)
     path.write_bytes(data[:-1])
     log = _open(harness, recovery_point=3)
-    assert (log.log_end_offset, log.is_shortened, damaged_offsets(log)) == (2, True, [])
+    assert (log.log_end_offset, log.losses.is_shortened, damaged_offsets(log)) == (2, True, [])
     assert path.read_bytes() == data[:third]
 
 
@@ -284,7 +285,7 @@ def test_no_later_check_takes_a_lost_abort_for_a_commit(harness, how):
         log.roll()
     _put(log, (b"k", b"plain"))
     harness.stop(log)
-    seal_segment(log, log.active_segment, is_last=True)
+    seal_segment(log.access, log.active_segment, is_last=True)
     if how == "in a gap":
         remove(harness, f"{segment.base_offset:020d}.*")
         record_loss(log := _open(harness), 1)
@@ -293,7 +294,7 @@ def test_no_later_check_takes_a_lost_abort_for_a_commit(harness, how):
         with open(segment.path, "r+b") as file:
             os.pwrite(file.fileno(), b"damaged", 30)
         log = _open(harness)
-    log.update_high_watermark(3)
+    log.offsets.update_high_watermark(3)
     for _ in range(3):
         with pytest.raises(CorruptRecordError):
             log.read(0, 9_000, FetchIsolation.TXN_COMMITTED)
@@ -318,7 +319,7 @@ def test_retention_does_not_go_by_a_damaged_time_index(tmp_path, is_closed, how)
         older if how == "older" else (timestamp ^ 1 << timestamp.bit_length() - 1).to_bytes(8) + newest[8:]
     )
     log = harness.open(recovery_point=2)
-    log.update_high_watermark(2)
+    log.offsets.update_high_watermark(2)
     delete_old_segments(log)
     assert contents(log) == [(0, b"expired"), (1, b"recent")]
 

@@ -31,7 +31,7 @@ def log(harness):
     for _, key, value in VALUES:
         _put(log, (key, value))
     log.roll()
-    assert log.number_of_segments == 4
+    assert len(log.segments) == 4
     return log
 
 

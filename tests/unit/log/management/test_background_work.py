@@ -29,7 +29,7 @@ def test_scheduled_tasks(tmp_path: Path) -> None:
     assert log.config.flush_ms == 5000
     for i in range(6):
         append(log, b"%d" % i * 50, timestamp=broker.clock.wall_ms())
-    log.update_high_watermark(6)
+    log.offsets.update_high_watermark(6)
     append(log, b"tail", timestamp=broker.clock.wall_ms())
     broker.tick(30_000)
     assert log.recovery_point == 7
@@ -109,7 +109,7 @@ def test_the_cleaner_works_beside_truncation_and_deletion(tmp_path: Path) -> Non
     log = broker.manager.get_or_create_log(TopicPartition("t", 0), is_new=True)
     for i in range(20):
         append(log, b"%02d" % i + b"x" * 80)
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
     cleaner = broker.manager.cleaner
     assert cleaner is not None
     cleaner.step()
@@ -135,7 +135,7 @@ def test_a_deleted_log_goes_without_the_garbage_collector(tmp_path: Path) -> Non
         before = parts()
         log = new(manager, A0)
         append(log, b"x")
-        log.update_high_watermark(log.log_end_offset)
+        log.offsets.update_high_watermark(log.log_end_offset)
         assert parts() == before + 3
         manager.async_delete(A0)
         del log
@@ -167,7 +167,7 @@ def test_retention_leaves_alone_what_is_still_being_compacted(tmp_path: Path) ->
     log = new(manager, A0)
     for i in range(20):
         append(log, b"%02d" % i + b"x" * 80)
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
     cleaner = manager.cleaner
     assert cleaner is not None
     before = len(log.segments)
@@ -191,7 +191,7 @@ def test_a_topic_that_is_not_compacted_any_more_ends_its_cleaning(tmp_path: Path
     log, cleaner = new(manager, A0), manager.cleaner
     for i in range(20):
         append(log, b"%02d" % i + b"x" * 80)
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
     assert cleaner is not None
     states = cleaner.manager
     assert states.grab_filthiest() is not None

@@ -31,7 +31,7 @@ def two_logs(
         logs.append(manager.get_or_create_log(A0, is_future=name == "y", topic_id=topic_id))
         for epoch in written:
             append(logs[-1], b"v", epoch=epoch)
-        logs[-1].maybe_flush_metadata_file()
+        logs[-1].metadata_file.maybe_flush()
     return manager, logs[0], logs[1]
 
 
@@ -74,8 +74,8 @@ def test_two_different_logs_stop_the_start(tmp_path: Path, copy_epochs: list[int
 def test_a_copy_that_holds_only_deleted_records_is_set_aside(tmp_path: Path, start_is_durable: bool) -> None:
     manager, source, future = two_logs(tmp_path, [1, 1, 1, 2], [1, 1, 1, 2])
     for log in (source, future):
-        log.update_high_watermark(4)
-        log.maybe_increment_log_start_offset(3, "DeleteRecords")
+        log.offsets.update_high_watermark(4)
+        log.offsets.maybe_increment_log_start_offset(3, "DeleteRecords")
     if start_is_durable:
         manager.maintenance.checkpoint(future.parent_dir)
     os.truncate(source.segments[0].path, source.size // 2)
@@ -143,7 +143,7 @@ def test_a_position_of_the_cleaner_in_the_other_directory_does_not_count(tmp_pat
     log, neighbour = new(manager, A0), new(manager, A1)
     append(log, b"v")
     log.roll()
-    log.update_high_watermark(1)
+    log.offsets.update_high_watermark(1)
     cleaner = CleanerManager(manager.all_logs, broker.clock, manager.report_failure)
     cleaner.checkpoint_of(neighbour.parent_dir).write({A0: 0})
     assert cleaner.grab_filthiest() is not None

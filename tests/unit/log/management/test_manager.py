@@ -14,7 +14,6 @@ from odradek.log.errors import (
     StorageError,
 )
 from odradek.log.files.meta_properties import MetaProperties, read_meta_properties
-from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.local.background import DELAY_MS
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
@@ -30,7 +29,7 @@ def test_create_append_stop_start(tmp_path: Path) -> None:
     assert manager.get_or_create_log(A0) is log
     for i in range(30):
         append(log, b"%d" % i)
-    log.update_high_watermark(30)
+    log.offsets.update_high_watermark(30)
     manager.high_watermark_checkpoints[str(tmp_path)].write({A0: log.high_watermark})
     manager.shutdown()
     assert (tmp_path / ".kafka_cleanshutdown").read_text() == '{"version":0,"brokerEpoch":-1}'
@@ -184,7 +183,7 @@ def test_move_between_directories(tmp_path: Path) -> None:
     assert log.parent_dir == str(x)
     for i in range(30):
         append(log, b"%d" % i, epoch=4)
-    log.update_high_watermark(30)
+    log.offsets.update_high_watermark(30)
     with pytest.raises(LogDirNotFoundError):
         manager.get_or_create_log(A0, is_future=True)
     with pytest.raises(LogDirNotFoundError):
@@ -195,7 +194,7 @@ def test_move_between_directories(tmp_path: Path) -> None:
     assert future.directory.endswith("-future")
     while future.log_end_offset < log.log_end_offset:
         info = log.read(future.log_end_offset, 1 << 20)
-        append_unflushed(future, info.records.read())
+        future.append_as_follower(info.records.read())
         info.records.release()
     manager.moves.replace_current(A0)
     moved = manager.get_log(A0)

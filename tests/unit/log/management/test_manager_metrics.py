@@ -53,14 +53,14 @@ class GaugesOfMany:
         self._names = names
         self._read = read
 
-    def _key(self, name: str, values: tuple[str, ...]) -> tuple[str, ...]:
+    def _key(self, name: str, values: tuple[str | int, ...]) -> tuple[str, ...]:
         return self._type, name, *(f"{k}={v}" for k, v in sorted(zip(self._tags, values, strict=True)))
 
-    def add(self, owner: Any, *values: str) -> None:
+    def add(self, owner: Any, values: tuple[str | int, ...]) -> None:
         for place, name in enumerate(self._names):
             self._found[self._key(name, values)] = lambda place=place: self._read(owner)[place]  # type: ignore[misc]
 
-    def remove(self, *values: str) -> None:
+    def remove(self, values: tuple[str | int, ...]) -> None:
         for name in self._names:
             self._found.pop(self._key(name, values), None)
 
@@ -78,13 +78,13 @@ def test_metrics(tmp_path: Path) -> None:
     tags = ("partition=0", "topic=a")
     assert value("Log", "LogEndOffset", *tags) == 30
     assert value("Log", "LogStartOffset", *tags) == 0
-    assert value("Log", "NumLogSegments", *tags) == log.number_of_segments > 1
+    assert value("Log", "NumLogSegments", *tags) == len(log.segments) > 1
     assert value("Log", "Size", *tags) == log.size
     flushes = gauges.times[("kafka.log", "LogFlushStats", "LogFlushRateAndTimeMs")].values
     before = len(flushes)
     log.flush()
     log.flush()  # nothing to do
-    assert len(flushes) == before + 1 == log.number_of_segments
+    assert len(flushes) == before + 1 == len(log.segments)
     assert all(took >= 0 for took in flushes)
     assert value("LogManager", "OfflineLogDirectoryCount") == 0
     manager.handle_log_dir_failure(log.parent_dir)

@@ -78,7 +78,7 @@ def write(broker, count, size=900):
         number = broker.log.log_end_offset
         batch = build_batch([Record(0, 1000 + number, b"%d" % number, bytes(size))])
         append_as_leader(broker.log, batch, number // 7, AppendOrigin.CLIENT)
-    broker.log.update_high_watermark(broker.log.log_end_offset)
+    broker.log.offsets.update_high_watermark(broker.log.log_end_offset)
     broker.settle()
 
 

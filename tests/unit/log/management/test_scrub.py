@@ -54,8 +54,8 @@ class Broker:
         self.scrubber.resume()
         self.log = self.manager.get_or_create_log(TP, is_new=True)
         if self.log.topic_id is None:
-            self.log.assign_topic_id(b"t" * 16)
-        self.log.update_high_watermark(self.log.log_end_offset)
+            self.log.metadata_file.assign(b"t" * 16)
+        self.log.offsets.update_high_watermark(self.log.log_end_offset)
 
     def settle(self):
         self.scheduler.tick()
@@ -81,7 +81,7 @@ class Broker:
                     marker = EndTxnMarker(chance.choice([ControlType.ABORT, ControlType.COMMIT]), 0)
                     batch = build_end_txn_marker(producer, 0, marker, 1000)
                     append_as_leader(log, batch, number // 4, AppendOrigin.COORDINATOR)
-        log.update_high_watermark(log.log_end_offset)
+        log.offsets.update_high_watermark(log.log_end_offset)
         self.settle()
 
     def consume(self):
@@ -96,7 +96,7 @@ class Broker:
                     batch.ensure_valid()
             except (CorruptRecordError, StorageError):
                 failures += 1
-                assert failures < 8, f"stuck at {offset}: {log.damage}"
+                assert failures < 8, f"stuck at {offset}: {log.losses.damage}"
                 self.clock.advance(500)
                 self.settle()
                 for each in damage_of(log):
@@ -173,7 +173,8 @@ def test_a_reader_gets_the_right_records_or_named_damage(stopped, tmp_path, seed
     is_last = path == max((directory / "topic-0").glob("*.log")) or path.name > max(root.glob("data/*/*.log")).stem
     reported = errors(directory)
     broker = broker or Broker(directory)
-    if broker.log.is_shortened and path.suffix == ".log":  # the end of the log, which a leader's epochs give back
+    # The end of the log, which a leader's epochs give back.
+    if broker.log.losses.is_shortened and path.suffix == ".log":
         assert is_last
         records = {offset: each for offset, each in records.items() if offset < broker.log.last_stable_offset}
     if path.suffix == ".log" and path.stem < f"{broker.log.segments[-1].base_offset:020d}" and seed % 4 < 2:
@@ -247,8 +248,8 @@ def test_the_seals_of_another_history_are_gone_after_cuts(tmp_path):
         append_as_leader(broker.log, build_batch([Record(0, 5, b"k", b"other")]), 9, AppendOrigin.CLIENT)
     broker.start()  # as after a kill
     broker.scrub()
-    assert broker.log.damage == ()
-    assert broker.log.number_of_segments > 3
+    assert broker.log.losses.damage == ()
+    assert len(broker.log.segments) > 3
 
 
 @linux_only("posix_fadvise")
@@ -302,7 +303,7 @@ def test_a_lost_file_of_an_empty_segment_is_created_again(tmp_path, is_active, s
     assert path.exists()
     broker.write(3, first=2 if is_active else 3)
     found, passed = broker.consume()
-    assert (found.items() > records.items(), passed, log.damage) == (True, set(), ())
+    assert (found.items() > records.items(), passed, log.losses.damage) == (True, set(), ())
     broker.manager.shutdown()
     assert errors(tmp_path) == []
 
@@ -325,7 +326,7 @@ def test_a_raised_offset_of_the_active_segments_only_batch_is_not_believed(tmp_p
     broker.start()
     if not lost:  # it is known to be flushed
         assert (broker.log.log_end_offset, path.read_bytes()) == (segment.base_offset + 1, damaged)
-        assert [each[1:3] for each in broker.log.damage] == [(segment.base_offset, segment.base_offset)]
+        assert [each[1:3] for each in broker.log.losses.damage] == [(segment.base_offset, segment.base_offset)]
         return
     assert (broker.log.log_end_offset, broker.consume()) == (segment.base_offset, records)
     is_torn_write = "cleanshutdown" in lost
@@ -340,7 +341,7 @@ def test_an_index_that_loses_whole_entries_under_an_open_log_is_usable_again(tmp
     broker.write(8)
     while not getattr(broker.log.active_segment, name).entries:
         append_as_leader(broker.log, build_batch([Record(0, 2000, b"key", b"value")]), 9, AppendOrigin.CLIENT)
-    broker.log.update_high_watermark(broker.log.log_end_offset)
+    broker.log.offsets.update_high_watermark(broker.log.log_end_offset)
     records = broker.consume()
     segment = broker.log.active_segment if is_active else broker.log.segments[1]
     index = getattr(segment, name)

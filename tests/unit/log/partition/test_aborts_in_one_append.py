@@ -4,7 +4,6 @@ from random import Random
 
 import pytest
 
-from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.records.record import ControlType
 from odradek.log.segments.txn_index import ENTRY
 from tests.support.appends import append_as_leader
@@ -47,7 +46,7 @@ def spans(transactions):
 def test_a_follower_that_catches_up_writes_its_leaders_transaction_index(tmp_path, seed):
     leader = leader_of_short_transactions(tmp_path / "leader", seed)
     follower = Replica(tmp_path / "follower", MemoryStore(), leader.log.config)
-    append_unflushed(follower.log, leader.log.read(0, 1 << 20).records.read())
+    follower.log.append_as_follower(leader.log.read(0, 1 << 20).records.read())
     assert follower.log.active_segment.txn_index.entries() == leader.log.active_segment.txn_index.entries()
 
 

@@ -42,9 +42,9 @@ def test_appends_go_on(tmp_path, work):
     log = Harness(tmp_path, LogConfig()).open()
     append(log, b"old")
     log.roll()
-    log.update_high_watermark(1)
+    log.offsets.update_high_watermark(1)
     log.update_config(replace(log.config, retention_bytes=0))
-    files_lock = log.leader_epoch_cache.write_lock = Contended()
+    files_lock = log.files_lock = log.access.files_lock = log.leader_epoch_cache.write_lock = Contended()
     thread = threading.Thread(target=work, args=(log,))
     with files_lock:
         thread.start()

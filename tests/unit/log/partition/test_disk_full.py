@@ -121,7 +121,7 @@ def test_full_while_compacting(small_disk: Path, tmp_path: Path, leave: int) -> 
             append(log, value, key=key)
     for log in logs:
         log.roll()
-        log.update_high_watermark(log.log_end_offset)
+        log.offsets.update_high_watermark(log.log_end_offset)
     broker.tick(0)
     ballast = fill(small_disk, leave)
     for _ in range(3):
@@ -142,7 +142,7 @@ def test_full_while_compacting(small_disk: Path, tmp_path: Path, leave: int) -> 
     manager = broker.start()
     again = manager.get_log(A0)
     assert again is not None
-    again.update_high_watermark(again.log_end_offset)
+    again.offsets.update_high_watermark(again.log_end_offset)
     assert again.log_end_offset == 300
     assert not list(Path(again.directory).glob("*.cleaned"))
     for _ in range(2):

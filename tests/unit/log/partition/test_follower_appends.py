@@ -6,7 +6,6 @@ import pytest
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptRecordError
-from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.producers.entry import ProducerAppendInfo
 from odradek.log.records.append_types import AppendOrigin
 from odradek.log.records.batch import MAX_INT32
@@ -46,7 +45,7 @@ def write(leader, random, positions, leader_epoch):
 
 
 def state(log):
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
     data = b"".join(segment.records.range(0, segment.size).read() for segment in log.segments)
     aborted = log.local.collect_aborted(0, log.log_end_offset, log.segments[0])
     return data, log.producers.entries(), log.leader_epoch_cache.entries, aborted, log.last_stable_offset
@@ -64,10 +63,10 @@ def test_a_follower_has_what_its_leader_has(tmp_path, seed):
             if len(data) > 61 and len(data) >= 12 + int.from_bytes(data[8:12]) and random.random() < 0.1:
                 data[61] ^= 1
                 with pytest.raises(CorruptRecordError):
-                    append_unflushed(follower, data)
+                    follower.append_as_follower(data)
                 assert follower.log_end_offset == end
             else:
-                info = append_unflushed(follower, data)
+                info = follower.append_as_follower(data)
                 assert (
                     info.last_offset + 1 - info.first_offset if info.valid_bytes else 0
                 ) == follower.log_end_offset - end
@@ -80,7 +79,7 @@ def test_batches_inside_a_transaction_are_only_remembered(tmp_path, monkeypatch)
     for sequence in range(4):
         records = batch(b"v", producer_id=1, producer_epoch=0, base_sequence=sequence, transactional=True)
         append_as_leader(leader, records, 0)
-    append_unflushed(follower, leader.read(0, len(records)).records.read())
+    follower.append_as_follower(leader.read(0, len(records)).records.read())
     monkeypatch.setattr(ProducerAppendInfo, "append", None)
-    assert append_unflushed(follower, leader.read(1, 9000).records.read()).last_offset == 3
+    assert follower.append_as_follower(leader.read(1, 9000).records.read()).last_offset == 3
     assert state(follower) == state(leader)

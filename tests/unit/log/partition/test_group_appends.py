@@ -10,8 +10,7 @@ import pytest
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.deletion.cuts import cut_tail
 from odradek.log.errors import StorageError
-from odradek.log.partition.follower_appends import append_unflushed
-from odradek.log.partition.leader_appends import Run, write_run
+from odradek.log.partition.leader_appends import Run
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.partition.shared_write import MAX_BATCHES_PER_WRITE
 from odradek.log.producers.entry import VerificationGuard
@@ -182,11 +181,11 @@ def test_markers_share_a_write_up_to_an_abort_and_leave_what_they_leave_one_by_o
     append_run(grouped, markers, 0, COORDINATOR)
     assert len(writes) == 1 + sum(how is ABORT for _, how in ended[:-1])
     for log in logs:
-        log.update_high_watermark(log.log_end_offset)
+        log.offsets.update_high_watermark(log.log_end_offset)
     assert stored(grouped) == stored(alone)
     assert grouped.active_segment.aborted_txns(0, 100) == alone.active_segment.aborted_txns(0, 100)
     first_open = min(set(range(12)) - {producer for producer, _ in ended})
-    assert grouped.last_stable_offset_metadata == alone.local.offset_metadata(first_open)
+    assert grouped.offsets.last_stable_offset_metadata == alone.local.offset_metadata(first_open)
 
 
 @pytest.mark.parametrize("seed", range(4))
@@ -227,7 +226,7 @@ def test_a_transaction_that_continues_its_sequence_opens_as_after_all_checks(tmp
             found.append(
                 (outcomes, encoded, log.producers.first_unstable_offset, list(log.producers._verifications or ()))
             )
-            log.maybe_increment_high_watermark(log.local.end)
+            log.offsets.maybe_increment_high_watermark(log.local.end)
         assert found[0] == found[1]
     assert stored(logs[0]) == stored(logs[1])
     assert len(list(filter(None, opened))) > 10
@@ -263,7 +262,7 @@ def test_recovery_keeps_a_segment_with_more_batches_than_its_indexes_have_room_f
     fetched = [batch(bytes(100), timestamp=T0 + offset * step_ms) for offset in range(300)]
     for offset, each in enumerate(fetched):
         RecordBatch(each).assign(offset, 0)
-    append_unflushed(log, b"".join(fetched))
+    log.append_as_follower(b"".join(fetched))
     recovered = harness.open(clean=False)
     assert [offset for offset, _ in contents(recovered)] == list(range(300))
     assert contents(recovered, 299) == [(299, bytes(100))]
@@ -285,7 +284,7 @@ def test_the_work_for_a_batch_does_not_grow_with_the_number_of_writes(tmp_path):
         hashed.clear()
         run = Run(CLIENT, lambda _: False)
         run.batches = {Counted(): checked(log, bytes(batch(b"v"))) for _ in range(count)}
-        write_run(log, run, run.batches, 0)
+        log.append_as_leader(run, run.batches, 0)
         return len(hashed)
 
     log = Harness(tmp_path, LogConfig(index_interval_bytes=0)).open()

@@ -21,26 +21,26 @@ def log(tmp_path: Path) -> PartitionLog:
 
 
 def test_a_high_watermark_below_the_log_start_is_noticed(log: PartitionLog) -> None:
-    log.maybe_increment_high_watermark(LogOffsetMetadata(3))
-    log.start = log.start._replace(offset=2)
+    log.offsets.maybe_increment_high_watermark(LogOffsetMetadata(3))
+    log.start_owner.value = log.start._replace(offset=2)
     with pytest.raises(AssertionError, match="inconsistent log offsets"):
-        log._set_high_watermark(LogOffsetMetadata(1))
+        log.offsets._set_high_watermark(LogOffsetMetadata(1))
 
 
 def test_a_high_watermark_beyond_the_log_end_is_noticed(log: PartitionLog) -> None:
     with pytest.raises(AssertionError, match="inconsistent log offsets"):
-        log._set_high_watermark(LogOffsetMetadata(log.log_end_offset + 1))
+        log.offsets._set_high_watermark(LogOffsetMetadata(log.log_end_offset + 1))
 
 
 def test_an_append_to_a_log_whose_offsets_are_out_of_order_is_noticed(log: PartitionLog) -> None:
-    log._high_watermark = LogOffsetMetadata(log.log_end_offset + 1)
+    log.offsets._high_watermark = LogOffsetMetadata(log.log_end_offset + 1)
     with pytest.raises(AssertionError, match="inconsistent log offsets"):
-        log.after_append(log.log_end_offset - 1, None, [])
+        log._after_append(log.log_end_offset - 1, None, [])
 
 
 def test_a_transaction_that_is_open_below_the_log_start_is_noticed(log: PartitionLog) -> None:
-    log.maybe_increment_high_watermark(LogOffsetMetadata(3))
-    log.start = log.start._replace(offset=2)
-    log._first_unstable = LogOffsetMetadata(1)
+    log.offsets.maybe_increment_high_watermark(LogOffsetMetadata(3))
+    log.start_owner.value = log.start._replace(offset=2)
+    log.offsets._first_unstable = LogOffsetMetadata(1)
     with pytest.raises(AssertionError, match="a transaction is open"):
-        log.after_append(log.log_end_offset - 1, None, [])
+        log._after_append(log.log_end_offset - 1, None, [])

@@ -13,7 +13,7 @@ from odradek.log.deletion.cuts import cut_tail, start_over
 from odradek.log.directory import files
 from odradek.log.errors import StorageError
 from odradek.log.files import checkpoint
-from odradek.log.partition import durability, journaling
+from odradek.log.partition import journaling, partition_log, stopping
 from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
 from odradek.log.partition.local import local_log
 from odradek.log.partition.local.background import DELAY_MS
@@ -29,7 +29,7 @@ def harness(tmp_path: Path) -> Harness:
 def opened(harness: Harness) -> PartitionLog:
     """A log whose background work is done when the test says so; that of a manual scheduler is done at once."""
     log = harness.open()
-    log.leader_epoch_cache.defer = lambda: None
+    log.epoch_file.detach()
     return log
 
 
@@ -40,7 +40,7 @@ def stored(harness: Harness) -> list[tuple[int, int]]:
 
 def test_a_new_epoch_is_written_soon(harness: Harness) -> None:
     log = harness.open()
-    log.maybe_assign_epoch_start_offset(4, 0)
+    log.leader_epoch_cache.assign(4, 0, has_batch=False)
     assert log.latest_epoch == 4
     assert stored(harness) == [(4, 0)]
 
@@ -115,46 +115,46 @@ def test_background_work_syncs_nothing_and_a_flush_still_does(
     log = opened(harness)
     synced: list[int] = []
     monkeypatch.setattr(os, "fsync", synced.append)
-    log.maybe_assign_epoch_start_offset(4, 0)
-    log.store_leader_epochs()
+    log.leader_epoch_cache.assign(4, 0, has_batch=False)
+    log.epoch_file.store()
     assert stored(harness) == [(4, 0)]
     assert not synced
     assert not log.leader_epoch_cache.is_dirty
-    log.flush_leader_epochs()
+    log.epoch_file.flush()
     assert len(synced) == 2  # file and name
-    log.flush_leader_epochs()
+    log.epoch_file.flush()
     assert len(synced) == 2
 
 
 def test_a_clean_stop_writes_them(harness: Harness) -> None:
     log = opened(harness)
     append(log, b"a", epoch=4)
-    log.maybe_assign_epoch_start_offset(5, 1)
+    log.leader_epoch_cache.assign(5, 1, has_batch=False)
     harness.stop(log)
     assert stored(harness) == [(4, 0), (5, 1)]
 
 
 def test_a_log_that_is_deleted_meanwhile_writes_nothing(harness: Harness) -> None:
     log = opened(harness)
-    log.maybe_assign_epoch_start_offset(4, 0)
-    log.metadata_dirty, log.topic_id = True, b"1" * 16
+    log.leader_epoch_cache.assign(4, 0, has_batch=False)
+    log.metadata_file.is_dirty, log.metadata_file.topic_id = True, b"1" * 16
     log.delete()
-    log.store_leader_epochs()
-    log.flush_leader_epochs()
-    log.maybe_flush_metadata_file()
+    log.epoch_file.store()
+    log.epoch_file.flush()
+    log.metadata_file.maybe_flush()
     assert harness.failures == []
     assert not harness.partition_dir.exists()
 
 
 def test_a_disk_that_fails_is_reported(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
     log = opened(harness)
-    log.maybe_assign_epoch_start_offset(4, 0)
+    log.leader_epoch_cache.assign(4, 0, has_batch=False)
 
     def full(*_: object, **__: object) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
 
     monkeypatch.setattr(checkpoint, "replace_file", full)
-    for write in (log.store_leader_epochs, log.flush_leader_epochs):
+    for write in (log.epoch_file.store, log.epoch_file.flush):
         with pytest.raises(StorageError, match="No space left"):
             write()
     assert len(harness.failures) == 2
@@ -170,8 +170,8 @@ def test_epochs_of_flushed_records_are_not_replaced_by_what_may_be_lost(
     append(log, b"a", b"b", epoch=4)
     log.flush()
     synced = syncs(monkeypatch)
-    log.maybe_assign_epoch_start_offset(5, 2)
-    log.store_leader_epochs()
+    log.leader_epoch_cache.assign(5, 2, has_batch=False)
+    log.epoch_file.store()
     assert synced == ["leader-epoch-checkpoint.tmp"]
     harness.stop(log)
     synced.clear()
@@ -185,7 +185,7 @@ def test_a_log_that_nobody_has_used_is_stopped_and_started_without_a_sync(
 ) -> None:
     """Thousands of new partitions do not keep a broker from stopping."""
     log = harness.open()
-    log.maybe_assign_epoch_start_offset(4, 0)
+    log.leader_epoch_cache.assign(4, 0, has_batch=False)
     synced = syncs(monkeypatch)
     harness.stop(log)
     again = harness.open()
@@ -248,7 +248,7 @@ def test_the_name_of_a_new_directory_is_synced_once_and_first(
         synced.append(os.fspath(path))
         really(path)
 
-    for module in (checkpoint, local_log, durability, journaling, files):
+    for module in (checkpoint, local_log, partition_log, stopping, journaling, files):
         monkeypatch.setattr(module, "fsync_directory", noted)
     log = harness.open()
     assert synced == []

@@ -69,8 +69,8 @@ def watch_syncs(monkeypatch, log):
 def test_a_flush_syncs_every_file_without_the_locks(log, monkeypatch):
     log.active_segment.txn_index.append(AbortedTxn(1, 0, 1, 2))
     seen = watch_syncs(monkeypatch, log)
-    log.assign_topic_id(bytes(range(16)))
-    log.maybe_flush_metadata_file()
+    log.metadata_file.assign(bytes(range(16)))
+    log.metadata_file.maybe_flush()
     log.flush()
     names = {name.removeprefix("0" * 20) for name, _ in seen}
     assert names >= {
@@ -85,11 +85,11 @@ def test_a_flush_syncs_every_file_without_the_locks(log, monkeypatch):
 
 
 def test_the_epochs_after_delete_records_are_stored_without_the_locks(harness, log, monkeypatch):
-    log.update_high_watermark(3)
+    log.offsets.update_high_watermark(3)
     log.flush()
     seen = watch_syncs(monkeypatch, log)
     with harness.env.writes.held():  # the manual scheduler would write at once
-        log.maybe_increment_log_start_offset(1, "a test")
+        log.offsets.maybe_increment_log_start_offset(1, "a test")
     assert seen == [("leader-epoch-checkpoint.tmp", True)]
 
 
@@ -120,8 +120,8 @@ def test_retention_renames_files_without_the_logs_lock(log, monkeypatch):
     for number in range(3):
         log.roll()
         append(log, b"more", producer_id=0, producer_epoch=0, base_sequence=number + 1)
-    log.update_high_watermark(6)
-    log.maybe_increment_log_start_offset(5, "a test")
+    log.offsets.update_high_watermark(6)
+    log.offsets.maybe_increment_log_start_offset(5, "a test")
     seen = []
     for name in ("rename", "replace"):
         before(
@@ -154,7 +154,7 @@ def test_changes_of_names_exclude_the_work_outside_the_logs_lock(log, monkeypatc
 def test_the_cleaner_syncs_without_the_locks(log, harness, monkeypatch):
     log.update_config(LogConfig(cleanup_policy=frozenset({"compact"})))
     log.roll()
-    log.update_high_watermark(3)
+    log.offsets.update_high_watermark(3)
     now = harness.clock.wall_ms()
     seen = watch_syncs(monkeypatch, log)
     Cleaner(1 << 20, 0.9, 4096, lambda tp: None, lambda size: None).clean(

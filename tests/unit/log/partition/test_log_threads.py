@@ -77,7 +77,7 @@ def test_readers_beside_a_writer(tmp_path: Path) -> None:
             for _ in range(30):
                 end = log.log_end_offset
                 append(log, value(end), timestamp=1000 + end)
-            log.update_high_watermark(log.log_end_offset - rng.randint(0, 5))
+            log.offsets.update_high_watermark(log.log_end_offset - rng.randint(0, 5))
             choice = rng.random()
             if choice < 0.2:
                 cut_tail(log, max(log.log_end_offset - rng.randint(1, 40), log.log_start_offset))

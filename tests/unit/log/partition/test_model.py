@@ -18,7 +18,6 @@ from odradek.log.config import LogConfig
 from odradek.log.deletion.cuts import cut_tail, start_over
 from odradek.log.deletion.retention import delete_old_segments
 from odradek.log.errors import OutOfOrderSequenceError
-from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.producers.earlier_batches import MAX_INDEX_ENTRIES
@@ -103,7 +102,7 @@ class LogModel(RuleBasedStateMachine):
             records = [Record(base + i * (1 + gap % 2), START_MS + base, b"k", v) for i, v in enumerate(value)]
             parts.append((build_batch(records, base_offset=base, partition_leader_epoch=self.epoch), base))
             offset = records[-1].offset + 1
-        info = append_unflushed(self.log, b"".join(data for data, _ in parts))
+        info = self.log.append_as_follower(b"".join(data for data, _ in parts))
         assert info.last_offset == offset - 1
         for data, base in parts:
             self._took(self._stored(data, base))
@@ -165,12 +164,12 @@ class LogModel(RuleBasedStateMachine):
     @rule(at=fraction)
     def raise_high_watermark(self, at: float) -> None:
         self.mark = max(self.mark, self.start + int(at * (self.end - self.start)))
-        assert self.log.update_high_watermark(self.mark) == self.mark
+        assert self.log.offsets.update_high_watermark(self.mark) == self.mark
 
     @rule(at=fraction)
     def delete_records(self, at: float) -> None:
         offset = self.start + int(at * (self.mark - self.start))
-        self.log.maybe_increment_log_start_offset(offset, "test")
+        self.log.offsets.maybe_increment_log_start_offset(offset, "test")
         self._starts_at(max(self.start, offset))
 
     def _starts_at(self, offset: int) -> None:
@@ -273,7 +272,7 @@ class LogModel(RuleBasedStateMachine):
         self._reset_sequences()
         self._reopened()
 
-    @precondition(lambda self: self.log.number_of_segments > 1)
+    @precondition(lambda self: len(self.log.segments) > 1)
     @rule(which=st.integers(0, 20), damage=st.sampled_from(["missing", "zeros", "odd", "ahead"]), unclean=st.booleans())
     def damaged_index(self, which: int, damage: str, unclean: bool) -> None:
         """A sealed segment's index is lost or spoilt while the broker is down."""
@@ -297,7 +296,7 @@ class LogModel(RuleBasedStateMachine):
     def _reopened(self) -> None:
         self.mark = min(max(self.mark, self.start), self.end)
         assert self.log.high_watermark == self.start
-        assert self.log.update_high_watermark(self.mark) == self.mark
+        assert self.log.offsets.update_high_watermark(self.mark) == self.mark
 
     # ---- what must hold
 

@@ -40,8 +40,8 @@ def test_special_timestamps(harness: Harness) -> None:
     assert fetch_offset_by_timestamp(log, -6) == (-1, -1, None)
     with pytest.raises(ValueError, match="-7"):
         fetch_offset_by_timestamp(log, -7)
-    log.update_high_watermark(5)
-    log.maybe_increment_log_start_offset(4, "test")
+    log.offsets.update_high_watermark(5)
+    log.offsets.maybe_increment_log_start_offset(4, "test")
     assert fetch_offset_by_timestamp(log, -2) == (-1, 4, 4)
 
 
@@ -52,7 +52,7 @@ def test_by_time_finds_the_first_record_that_is_late_enough(harness: Harness, co
     times = [(i * 37) % 500 for i in range(200)]
     for i in range(0, 200, 5):
         append_as_leader(log, records(*times[i : i + 5], codec=codec), 0)
-    assert log.number_of_segments > 3
+    assert len(log.segments) > 3
 
     def check(found_in: PartitionLog) -> None:
         for target in range(0, 520, 13):
@@ -72,8 +72,8 @@ def test_by_time_skips_what_lies_below_the_log_start(harness: Harness) -> None:
     log = harness.open()
     for i in range(10):
         append(log, b"x", timestamp=1000 + i)
-    log.update_high_watermark(10)
-    log.maybe_increment_log_start_offset(6, "test")
+    log.offsets.update_high_watermark(10)
+    log.offsets.maybe_increment_log_start_offset(6, "test")
     assert fetch_offset_by_timestamp(log, 1000) == TimestampAndOffset(1006, 6, 0)
 
 
@@ -111,8 +111,8 @@ def test_segments_that_remain_below_the_log_start_hide_no_record(harness: Harnes
     for first in (0, 2, 4):
         append_as_leader(log, records(*times[first : first + 2]), 0)
         log.roll()
-    log.update_high_watermark(6)
-    log.maybe_increment_log_start_offset(start, "test")
+    log.offsets.update_high_watermark(6)
+    log.offsets.maybe_increment_log_start_offset(start, "test")
     for target in (0, 15, 50, 75, 90, 100):
         expected = next(
             ((time, offset, 0) for offset, time in enumerate(times) if offset >= start and time >= target), None

@@ -19,7 +19,6 @@ from odradek.log.errors import (
     StorageError,
     UnexpectedAppendOffsetError,
 )
-from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.leader_appends import LogAppendInfo
 from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
@@ -77,7 +76,7 @@ def test_a_read_without_a_descriptor_is_no_failure_of_the_disk(
 
     with monkeypatch.context() as patched:
         patched.setattr(type(log.local), "read", fails)
-        for read in (lambda: contents(log), lambda: log.reading(fails)):
+        for read in (lambda: contents(log), lambda: log.access.reading(fails)):
             with pytest.raises(StorageError, match="no descriptor"):
                 read()
         assert harness.failures == []
@@ -150,25 +149,25 @@ def test_isolation_levels(log: PartitionLog) -> None:
     for value in values(40):
         append(log, value)
     assert log.read(0, 1 << 20, FetchIsolation.HIGH_WATERMARK).records.size == 0
-    log.update_high_watermark(7)
+    log.offsets.update_high_watermark(7)
     assert [o for o, _ in contents(log, isolation=FetchIsolation.HIGH_WATERMARK)] == list(range(7))
     assert log.read(7, 100, FetchIsolation.HIGH_WATERMARK).records.size == 0
     assert log.read(20, 100, FetchIsolation.HIGH_WATERMARK).records.size == 0
-    assert log.update_high_watermark(1000) == 40
+    assert log.offsets.update_high_watermark(1000) == 40
     assert [o for o, _ in contents(log, isolation=FetchIsolation.HIGH_WATERMARK)] == list(range(40))
-    assert log.high_watermark_metadata == log.local.end
+    assert log.offsets.high_watermark_metadata == log.local.end
 
 
 def test_maybe_increment_high_watermark(log: PartitionLog) -> None:
     for value in values(3):
         append(log, value)
-    old = log.maybe_increment_high_watermark(LogOffsetMetadata(2, 0, 100))
+    old = log.offsets.maybe_increment_high_watermark(LogOffsetMetadata(2, 0, 100))
     assert old is not None
     assert old.message_offset == 0
-    assert log.maybe_increment_high_watermark(LogOffsetMetadata(1, 0, 50)) is None
+    assert log.offsets.maybe_increment_high_watermark(LogOffsetMetadata(1, 0, 50)) is None
     assert log.high_watermark == 2
     with pytest.raises(LogError):
-        log.maybe_increment_high_watermark(LogOffsetMetadata(4, 0, 500))
+        log.offsets.maybe_increment_high_watermark(LogOffsetMetadata(4, 0, 500))
 
 
 def test_a_writable_buffer_is_changed_in_place_and_bytes_are_not(log: PartitionLog) -> None:
@@ -194,7 +193,7 @@ def test_too_large_for_a_segment(log: PartitionLog) -> None:
 def test_a_follower_gives_batches_that_exceed_its_segment_size_a_segment_of_their_own(log: PartitionLog) -> None:
     values = [b"x" * 1000, b"y" * 1000, b"z"]
     for offset, value in enumerate(values):
-        append_unflushed(log, batch(value, base_offset=0).replace(bytes(8), offset.to_bytes(8), 1))
+        log.append_as_follower(batch(value, base_offset=0).replace(bytes(8), offset.to_bytes(8), 1))
     assert segment_bases(log) == [0, 1, 2]
     assert contents(log) == list(enumerate(values))
 
@@ -210,21 +209,21 @@ def leader_bytes(harness: Harness, tmp_path: Path, count: int, epoch: int = 0) -
 
 def test_follower_copies_bytes(harness: Harness, log: PartitionLog, tmp_path: Path) -> None:
     data = leader_bytes(harness, tmp_path, 5, epoch=4)
-    info = append_unflushed(log, data + b"\0\0\0")
+    info = log.append_as_follower(data + b"\0\0\0")
     assert (info.first_offset, info.last_offset, info.valid_bytes) == (0, 4, len(data))
     assert log.read(0, 1 << 20).records.read() == data
     assert log.latest_epoch == 4
     with pytest.raises(UnexpectedAppendOffsetError) as error:
-        append_unflushed(log, data)
+        log.append_as_follower(data)
     assert (error.value.first_offset, error.value.last_offset) == (0, 4)
-    assert append_unflushed(log, b"").valid_bytes == 0
+    assert log.append_as_follower(b"").valid_bytes == 0
 
 
 def test_follower_refuses_offsets_out_of_order(harness: Harness, log: PartitionLog, tmp_path: Path) -> None:
     data = leader_bytes(harness, tmp_path, 2)
     half = len(data) // 2
     with pytest.raises(OffsetsOutOfOrderError):
-        append_unflushed(log, data[half:] + data[:half])
+        log.append_as_follower(data[half:] + data[:half])
     assert log.log_end_offset == 0
 
 
@@ -235,7 +234,7 @@ def test_follower_refuses_offsets_out_of_order(harness: Harness, log: PartitionL
 def test_truncate_and_go_on(harness: Harness, log: PartitionLog, target: int) -> None:
     for value in values(40):
         append(log, value, epoch=1)
-    log.update_high_watermark(40)
+    log.offsets.update_high_watermark(40)
     assert cut_tail(log, target)
     assert log.log_end_offset == target
     assert log.high_watermark == target
@@ -299,11 +298,11 @@ def test_log_start_offset(log: PartitionLog) -> None:
     for value in values(10):
         append(log, value)
     with pytest.raises(OffsetOutOfRangeError):
-        log.maybe_increment_log_start_offset(1, "test")
-    log.update_high_watermark(8)
-    assert log.maybe_increment_log_start_offset(5, "test")
-    assert not log.maybe_increment_log_start_offset(5, "test")
-    assert not log.maybe_increment_log_start_offset(3, "test")
+        log.offsets.maybe_increment_log_start_offset(1, "test")
+    log.offsets.update_high_watermark(8)
+    assert log.offsets.maybe_increment_log_start_offset(5, "test")
+    assert not log.offsets.maybe_increment_log_start_offset(5, "test")
+    assert not log.offsets.maybe_increment_log_start_offset(3, "test")
     assert log.log_start_offset == 5
     with pytest.raises(OffsetOutOfRangeError):
         log.read(4, 100)
@@ -343,10 +342,10 @@ def test_log_start_offset_from_the_checkpoint(harness: Harness, log: PartitionLo
 
 
 def test_topic_id(harness: Harness, log: PartitionLog) -> None:
-    log.assign_topic_id(b"0123456789abcdef")
-    log.assign_topic_id(b"0123456789abcdef")
+    log.metadata_file.assign(b"0123456789abcdef")
+    log.metadata_file.assign(b"0123456789abcdef")
     with pytest.raises(InconsistentTopicIdError):
-        log.assign_topic_id(b"x" * 16)
+        log.metadata_file.assign(b"x" * 16)
     append(log, b"a")
     assert (harness.partition_dir / "partition.metadata").read_text() == "version: 0\ntopic_id: MDEyMzQ1Njc4OWFiY2RlZg"
     harness.stop(log)
@@ -394,11 +393,11 @@ def test_transactions_bound_the_last_stable_offset(harness: Harness, log: Partit
     produce(log, 0, b"t0", transactional=True, guard=verified())
     assert verified() is None
     append(log, b"plain")
-    log.update_high_watermark(3)
-    assert (log.last_stable_offset, log.last_stable_offset_lag) == (1, 2)
+    log.offsets.update_high_watermark(3)
+    assert (log.last_stable_offset, log.offsets.last_stable_offset_lag) == (1, 2)
     end_txn(log, ControlType.ABORT)
     assert log.last_stable_offset == 1
-    log.update_high_watermark(4)
+    log.offsets.update_high_watermark(4)
     assert log.last_stable_offset == 4
     info = log.read(0, 1 << 20, FetchIsolation.TXN_COMMITTED)
     assert info.aborted_transactions is not None
@@ -414,7 +413,7 @@ def test_transactions_bound_the_last_stable_offset(harness: Harness, log: Partit
         other.directory.mkdir()
         shutil.copytree(harness.directory / "saved", other.partition_dir)
         copy = other.open(clean=False)
-        copy.update_high_watermark(4)
+        copy.offsets.update_high_watermark(4)
         assert copy.read(0, 1 << 20, FetchIsolation.TXN_COMMITTED).aborted_transactions == info.aborted_transactions
         assert [p.producer_id for p in copy.active_producers()] == [7]
 
@@ -423,12 +422,12 @@ def test_a_transaction_that_is_cut_off_bounds_nothing_any_more(harness: Harness,
     append(log, b"plain")
     guard = log.maybe_start_transaction_verification(7, 0, 0)
     produce(log, 0, b"t0", transactional=True, guard=guard)
-    log.update_high_watermark(2)
+    log.offsets.update_high_watermark(2)
     assert log.last_stable_offset == 1
     cut_tail(log, 1)
     for _ in range(2):
         append(log, b"plain")
-        log.update_high_watermark(log.log_end_offset)
+        log.offsets.update_high_watermark(log.log_end_offset)
     assert log.last_stable_offset == 3
 
 
@@ -438,10 +437,10 @@ def test_open_transaction_survives_a_restart(harness: Harness, log: PartitionLog
     append(log, b"plain")
     harness.stop(log)
     again = harness.open()
-    again.update_high_watermark(2)
+    again.offsets.update_high_watermark(2)
     assert again.last_stable_offset == 0
     end_txn(again, ControlType.COMMIT)
-    again.update_high_watermark(3)
+    again.offsets.update_high_watermark(3)
     assert again.last_stable_offset == 3
 
 

@@ -6,9 +6,9 @@ from odradek.log.deletion import cuts
 from odradek.log.deletion.retention import delete_old_segments
 from odradek.log.directory.log_dir import LogDir
 from odradek.log.files.checkpoint import read_recorded_start, write_recorded_start
-from odradek.log.partition import durability
 from odradek.log.partition.damage import stored_from
 from odradek.log.partition.local.background import DELAY_MS
+from odradek.log.partition.start import file
 from odradek.log.partition.start.events import Moved
 from odradek.log.tools.verify import Severity, Verifier
 from tests.unit.log.deletion.test_cuts import END, RECORDS, filled, killed_after_each_disk_call
@@ -19,14 +19,14 @@ def opened(harness, **options):
     """As a broker opens it."""
     harness.env.records_starts = True
     log = harness.open(**options)
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
     return log
 
 
 def trimmed(directory, offset):
     harness = filled(directory)
     log = opened(harness)
-    log.maybe_increment_log_start_offset(offset, "DeleteRecords")
+    log.offsets.maybe_increment_log_start_offset(offset, "DeleteRecords")
     delete_old_segments(log)
     harness.stop(log)
     return harness
@@ -35,7 +35,7 @@ def trimmed(directory, offset):
 def test_the_start_is_recorded_before_a_segment_goes(tmp_path):
     harness = filled(tmp_path / "log")
     log = opened(harness)
-    log.maybe_increment_log_start_offset(13, "DeleteRecords")
+    log.offsets.maybe_increment_log_start_offset(13, "DeleteRecords")
 
     deleted, copies = killed_after_each_disk_call(harness, lambda: delete_old_segments(log))
 
@@ -49,20 +49,20 @@ def test_the_start_is_recorded_before_a_segment_goes(tmp_path):
 def test_a_checkpointed_start_hides_records_and_deletes_none(tmp_path):
     log = opened(filled(tmp_path), log_start_offset=20)
     assert (log.recorded_start, log.log_start_offset, delete_old_segments(log)) == (0, 20, 0)
-    log.lower_unrecorded_start(2)
+    log.offsets.lower_unrecorded_start(2)
     assert contents(log, log.log_start_offset) == RECORDS[2:]
     assert log.leader_epoch_cache.epoch_at(2) == 0
 
 
 def test_deleting_up_to_a_start_that_is_not_recorded_records_it(tmp_path):
     log = opened(filled(tmp_path), log_start_offset=20)
-    assert not log.maybe_increment_log_start_offset(20, "DeleteRecords")
+    assert not log.offsets.maybe_increment_log_start_offset(20, "DeleteRecords")
     assert (log.recorded_start, delete_old_segments(log)) == (20, 3)
 
 
 def test_a_recorded_start_is_never_lowered_for_another_replica(tmp_path):
     log = opened(trimmed(tmp_path, 8))
-    log.lower_unrecorded_start(0)
+    log.offsets.lower_unrecorded_start(0)
     assert log.log_start_offset == 8
 
 
@@ -83,7 +83,7 @@ def test_a_record_with_any_byte_changed_is_ignored_and_reported(tmp_path):
 def test_a_cut_below_the_recorded_start_lowers_it(tmp_path, cut, offset):
     harness = trimmed(tmp_path, 8)
     cut(opened(harness), offset)
-    assert opened(harness, clean=False).start_on_disk == offset
+    assert opened(harness, clean=False).start_file.on_disk.recorded == offset
 
 
 def test_a_record_is_void_once_another_release_has_rewritten_the_log_below_it(tmp_path):
@@ -101,7 +101,7 @@ def test_a_log_that_ends_within_a_batch_after_a_clean_stop_is_recovered(tmp_path
     last = harness.partition_dir / f"{18:020d}.log"
     last.write_bytes(last.read_bytes()[:-5])
     log = opened(harness, recovery_point=END)
-    assert (log.is_shortened, log.log_end_offset) == (True, END - 2)
+    assert (log.losses.is_shortened, log.log_end_offset) == (True, END - 2)
     assert log.active_segment.size == (last.with_name(f"{12:020d}.log").stat().st_size // 3) * 2
 
 
@@ -116,7 +116,7 @@ def test_leader_epochs_that_are_lost_or_older_are_rebuilt(tmp_path, content, cle
 
 
 def purge(log, offset):
-    log.maybe_increment_log_start_offset(offset, "DeleteRecords")
+    log.offsets.maybe_increment_log_start_offset(offset, "DeleteRecords")
 
 
 def test_purges_on_a_slow_disk_queue_one_write_of_each_file(tmp_path, monkeypatch):
@@ -144,7 +144,7 @@ def test_a_purge_during_a_write_is_stored_by_the_next_one(tmp_path, monkeypatch)
             purge(log, 4)
             purge(log, 6)
 
-    monkeypatch.setattr(durability, "write_recorded_start", write)
+    monkeypatch.setattr(file, "write_recorded_start", write)
     purge(log, 2)
     for _ in range(4):
         harness.tick(DELAY_MS)
@@ -156,9 +156,9 @@ def test_a_power_cut_that_ends_the_log_below_its_start_keeps_the_deletion_of_who
     harness = trimmed(tmp_path, 8)
     log = opened(harness)
     purge(log, END - 1)
-    log.store_start()
+    log.start_file.store()
     if has_cut_epochs:
-        log.store_leader_epochs()
+        log.epoch_file.store()
     log.close_handles()
     last = harness.partition_dir / f"{18:020d}.log"
     last.write_bytes(last.read_bytes()[: last.stat().st_size // 3])
@@ -193,7 +193,7 @@ def test_a_start_keeps_its_epoch_if_the_log_forgets_it_before_the_write(tmp_path
     log = opened(filled(tmp_path))
     purge(log, END)
     cuts.cut_tail(log, END)
-    log.store_start()
+    log.start_file.store()
     assert (log.latest_epoch, read_recorded_start(log.directory)) == (None, (END, 3))
 
 
@@ -201,9 +201,9 @@ def test_the_copy_of_an_emptied_log_stores_the_epoch_of_its_start(tmp_path):
     source, copy = opened(trimmed(tmp_path / "a", END)), opened(filled(tmp_path / "b"))
     cuts.start_over(copy, END)
     purge(copy, END)
-    copy.store_start()
-    copy.change_start(Moved(source.start))
-    copy.store_start()
+    copy.start_file.store()
+    copy.offsets.change_start(Moved(source.start))
+    copy.start_file.store()
     assert read_recorded_start(copy.directory) == (END, 3)
 
 

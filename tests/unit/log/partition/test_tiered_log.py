@@ -17,7 +17,6 @@ from odradek.log.deletion.cuts import cut_tail, start_after_remote, start_over
 from odradek.log.deletion.retention import delete_old_segments
 from odradek.log.errors import CorruptSnapshotError, LogError, OffsetMovedError, OffsetOutOfRangeError
 from odradek.log.files.checkpoint import START_CHECKPOINT
-from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, EpochEntry
 from odradek.log.partition.local.fetch_data import FetchIsolation
 from odradek.log.partition.offset_lookup import EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP, fetch_offset_by_timestamp
@@ -43,7 +42,7 @@ def fill(log: PartitionLog, segments: int = 4) -> PartitionLog:
     for epoch in range(segments):
         append(log, b"a", b"b", epoch=epoch, timestamp=log.env.clock.wall_ms())
         log.roll()
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
     return log
 
 
@@ -76,7 +75,7 @@ def test_only_what_is_uploaded_and_committed_is_deleted(
     tmp_path: Path, covered: int, high_watermark: int, kept_from: int
 ) -> None:
     log = fill(Harness(tmp_path, TIERED).open())
-    log.update_high_watermark(high_watermark)
+    log.offsets.update_high_watermark(high_watermark)
     assert delete_uploaded_segments(log, lambda: covered) == kept_from // 2
     assert starts(log) == (0, kept_from)
     assert [entry.start_offset for entry in log.leader_epoch_cache.entries] == [0, 2, 4, 6]
@@ -110,7 +109,7 @@ def test_a_segment_that_a_power_failure_emptied_does_not_keep_older_records(tmp_
     for suffix in ("log", "index", "timeindex"):
         (harness.partition_dir / f"{2:020}.{suffix}").write_bytes(b"")
     log = harness.open(recovery_point=8)
-    log.update_high_watermark(8)
+    log.offsets.update_high_watermark(8)
     harness.tick(1000)
     delete_uploaded_segments(log, lambda: EVERYTHING)
     assert segment_bases(log) == [8]
@@ -123,7 +122,7 @@ def test_a_tiered_log_is_not_compacted() -> None:
 def test_the_logs_own_retention_deletes_only_below_the_log_start(tmp_path: Path) -> None:
     log = fill(Harness(tmp_path, replace(TIERED, retention_bytes=0, retention_ms=0)).open())
     assert delete_old_segments(log) == 0
-    log.maybe_increment_log_start_offset(5, "test")
+    log.offsets.maybe_increment_log_start_offset(5, "test")
     assert (delete_old_segments(log), starts(log)) == (2, (5, 5))
 
 
@@ -132,7 +131,7 @@ def test_an_active_segment_past_local_retention_is_rolled_for_its_upload(tmp_pat
     append(log, b"v")
     delete_uploaded_segments(log, lambda: 0)
     assert segment_bases(log) == [0]
-    log.update_high_watermark(1)
+    log.offsets.update_high_watermark(1)
     for _ in range(2):
         assert (delete_uploaded_segments(log, lambda: 0), segment_bases(log)) == (0, [0, 1])
     assert (delete_uploaded_segments(log, lambda: 1), segment_bases(log)) == (1, [1])
@@ -150,7 +149,7 @@ def test_the_manifest_is_consulted_again_before_the_deletion(tmp_path: Path) -> 
 def test_a_read_below_the_local_start_says_so(tmp_path: Path) -> None:
     log = fill(Harness(tmp_path, TIERED).open())
     delete_uploaded_segments(log, lambda: 4)
-    log.maybe_increment_log_start_offset(1, "test")
+    log.offsets.maybe_increment_log_start_offset(1, "test")
     for offset, is_moved in [(0, False), (1, True), (3, True), (9, False)]:
         with pytest.raises(OffsetOutOfRangeError) as raised:
             log.read(offset, 100)
@@ -158,7 +157,7 @@ def test_a_read_below_the_local_start_says_so(tmp_path: Path) -> None:
     assert [offset for offset, _ in contents(log, 4)] == [4, 5, 6, 7]
     assert fetch_offset_by_timestamp(log, EARLIEST_TIMESTAMP) == (-1, 1, 0)
     assert fetch_offset_by_timestamp(log, EARLIEST_LOCAL_TIMESTAMP) == (-1, 4, 2)
-    assert log.update_high_watermark(2) == 4
+    assert log.offsets.update_high_watermark(2) == 4
 
 
 @pytest.mark.parametrize("clean", [True, False])
@@ -179,7 +178,7 @@ def test_a_transaction_stays_open_below_the_local_start(tmp_path: Path, clean: b
     assert (starts(log), log.high_watermark, log.last_stable_offset) == ((0, 3), 3, 0)
     assert contents(log, 3, isolation=FetchIsolation.TXN_COMMITTED) == []
     abort(log, 7, epoch=1)
-    log.update_high_watermark(6)
+    log.offsets.update_high_watermark(6)
     found = log.read(3, 1000, FetchIsolation.TXN_COMMITTED)
     found.records.release()
     assert (log.last_stable_offset, [txn.first_offset for txn in found.aborted_transactions]) == (6, [0])
@@ -190,7 +189,7 @@ def test_a_truncation_below_the_local_start_empties_the_log(tmp_path: Path, offs
     manager = Broker(tmp_path, config=TIERED).start()
     log = fill(new(manager, A0))
     delete_uploaded_segments(log, lambda: 4)
-    log.maybe_increment_log_start_offset(1, "test")
+    log.offsets.maybe_increment_log_start_offset(1, "test")
     manager.maintenance.checkpoint(str(tmp_path))
     manager.truncate_to({A0: offset})
     assert (log.log_start_offset, log.log_end_offset) == (start, end)
@@ -211,7 +210,7 @@ def test_a_truncation_below_the_local_start_empties_the_log(tmp_path: Path, offs
 def test_a_restart_keeps_the_log_start(tmp_path: Path, clean: bool, lost: tuple[str, ...]) -> None:
     manager = Broker(tmp_path, config=TIERED).start()
     log = fill(new(manager, A0))
-    log.maybe_increment_log_start_offset(2, "test")
+    log.offsets.maybe_increment_log_start_offset(2, "test")
     delete_uploaded_segments(log, lambda: 6)
     manager.shutdown() if clean else crash(manager)
     for name in lost:
@@ -229,8 +228,8 @@ def test_local_records_that_a_crash_brings_back_have_their_epochs(
     harness = Harness(tmp_path, TIERED)
     log = fill(harness.open())
     delete_uploaded_segments(log, lambda: 2)
-    log.maybe_increment_log_start_offset(start, "DeleteRecords")
-    log.flush_leader_epochs()
+    log.offsets.maybe_increment_log_start_offset(start, "DeleteRecords")
+    log.epoch_file.flush()
     log.close_handles()
     if is_file_lost:
         (harness.partition_dir / LEADER_EPOCH_CHECKPOINT).unlink()
@@ -242,7 +241,7 @@ def test_a_restart_does_not_take_segments_deleted_below_the_log_start_for_upload
     harness = Harness(tmp_path, TIERED)
     log = fill(harness.open())
     delete_uploaded_segments(log, lambda: 2)
-    log.maybe_increment_log_start_offset(6, "DeleteRecords")
+    log.offsets.maybe_increment_log_start_offset(6, "DeleteRecords")
     assert delete_old_segments(log) == 2
     log.close_handles()
     assert starts(harness.open(clean=False)) == (6, 6)
@@ -408,7 +407,7 @@ def test_a_crash_during_a_truncation_leaves_no_gap(tmp_path: Path, config: LogCo
 def test_a_crash_while_skipping_to_the_leaders_start_claims_no_remote_records(tmp_path: Path, uploaded: int) -> None:
     harness = Harness(tmp_path / "log", TIERED)
     log = fill(harness.open())
-    log.flush_leader_epochs()
+    log.epoch_file.flush()
     delete_uploaded_segments(log, lambda: uploaded)
     found = crash_points(harness, lambda: start_over(log, 100))
     assert {starts(each) for each in found} == {(0, uploaded), (100, 100)}
@@ -465,10 +464,10 @@ class Pair:
     def catch_up(self) -> None:
         while self.log.log_end_offset < self.whole.log_end_offset:
             found = self.whole.read(self.log.log_end_offset, 1, min_one_message=True).records
-            append_unflushed(self.log, found.read())
+            self.log.append_as_follower(found.read())
             found.release()
         for log in (self.whole, self.log):
-            log.update_high_watermark(log.log_end_offset)
+            log.offsets.update_high_watermark(log.log_end_offset)
 
 
 @pytest.mark.parametrize("seed", sized.seeds(8))

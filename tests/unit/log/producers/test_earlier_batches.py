@@ -9,7 +9,6 @@ import pytest
 from odradek.log.deletion.cuts import cut_tail
 from odradek.log.errors import OutOfOrderSequenceError
 from odradek.log.partition import leader_appends
-from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.leader_appends import LogAppendInfo
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers import earlier_batches
@@ -140,7 +139,7 @@ def test_what_a_follower_was_brought_at_once(harness: Harness, monkeypatch: pyte
     for sequence in range(8):
         produce(leader, sequence)
     log = harness.open()
-    append_unflushed(log, Path(leader.active_segment.path).read_bytes())
+    log.append_as_follower(Path(leader.active_segment.path).read_bytes())
     log = restarted(harness, log)
     assert known(log, range(8)) == [7, 6, 5, 4, 3, None, None, None]
     monkeypatch.setattr(earlier_batches, "MAX_BATCHES", 6)

@@ -8,7 +8,6 @@ from dataclasses import replace
 import pytest
 
 from odradek.log.cleaner.threads import CleanerConfig
-from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.records.record import Record
 from tests.support.batches import build_batch
 from tests.unit.log.harness import SMALL, append, batch, contents
@@ -26,7 +25,7 @@ def start(directory):
 def fill(log):
     for _ in range(8):
         append(log, VALUE)
-    log.update_high_watermark(log.log_end_offset)
+    log.offsets.update_high_watermark(log.log_end_offset)
 
 
 @pytest.mark.parametrize("lost", [False, True])
@@ -42,7 +41,7 @@ def test_only_lost_offsets_are_a_gap(tmp_path, lost):
     if lost:
         os.truncate(log.local.segments.get(10).path, len(batch(VALUE)))
     manager = start(tmp_path)
-    assert manager.get_log(A0).gap_offset == (11 if lost else None)
+    assert manager.get_log(A0).losses.gap_offset == (11 if lost else None)
     assert manager.get_log(A0).log_end_offset == 16
     manager.shutdown()
 
@@ -52,11 +51,11 @@ def test_offsets_that_the_leader_compacted_are_no_gap(tmp_path):
     log = new(manager, A0)
     offsets = range(0, 60, 10)
     for offset in offsets:
-        append_unflushed(log, build_batch([Record(offset, 1_000, b"k", VALUE)], base_offset=offset))
+        log.append_as_follower(build_batch([Record(offset, 1_000, b"k", VALUE)], base_offset=offset))
     assert len(log.segments) == 3
     crash(manager)
     manager = start(tmp_path)
-    assert manager.get_log(A0).gap_offset is None
+    assert manager.get_log(A0).losses.gap_offset is None
     assert contents(manager.get_log(A0)) == [(offset, VALUE) for offset in offsets]
     manager.shutdown()
 
@@ -65,7 +64,7 @@ def test_the_cleaner_does_not_hide_a_gap(tmp_path):
     manager = start(tmp_path)
     log = new(manager, A0)
     fill(log)
-    log.gap_offset = 3
+    log.losses.gap_offset = 3
     manager.cleaner.step()
     assert len(contents(log)) == 8
     manager.shutdown()

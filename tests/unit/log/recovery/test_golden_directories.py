@@ -117,7 +117,7 @@ def test_a_clean_directory_is_left_as_it_was(folder: str, tmp_path: Path) -> Non
     for log in manager.all_logs():
         # A clean stop has flushed everything.
         assert log.log_end_offset == expected[log.topic_partition]
-        assert log.update_high_watermark(marks[log.topic_partition]) == marks[log.topic_partition]
+        assert log.offsets.update_high_watermark(marks[log.topic_partition]) == marks[log.topic_partition]
     manager.shutdown()
     assert partition_dirs(data) == partition_dirs(golden)
     for name in partition_dirs(golden):

@@ -47,7 +47,7 @@ def restored(directory, files):
 def outcome(harness, log):
     found = {
         "end": log.log_end_offset,
-        "gap": log.gap_offset,
+        "gap": log.losses.gap_offset,
         "epoch": log.latest_epoch,
         "records": contents(log),
         "salvaged": {path.read_bytes() for path in harness.partition_dir.glob("*.salvaged")} - {b""},

@@ -9,7 +9,6 @@ from odradek.log.files.checkpoint import CLEANER_CHECKPOINT, RECOVERY_POINT_CHEC
 from odradek.log.files.seals import Seal, write_seal
 from odradek.log.journal.layout import JOURNAL_FILE
 from odradek.log.journal.link import LINK_FILE, read_link, write_link
-from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.records.record import Record
 from odradek.log.recovery.last_run import write_losses
 from tests.simulation.power.machine import CONFIG, Machine
@@ -41,14 +40,14 @@ def directory(tmp_path):
 def start(root, config=CONFIG):
     machine = Machine(root, config)
     log = machine.manager.get_log(A0)
-    found = [offset for offset, _ in contents(log)], log.gap_offset
+    found = [offset for offset, _ in contents(log)], log.losses.gap_offset
     machine.kill()
     return found
 
 
 def test_the_log_ends_at_the_gap_and_takes_the_lost_batch_again(tmp_path, directory):
     log = Machine(tmp_path).manager.get_log(A0)
-    assert (log.log_end_offset, log.gap_offset, log.is_shortened) == (2, None, False)
+    assert (log.log_end_offset, log.losses.gap_offset, log.losses.is_shortened) == (2, None, False)
     assert [b"later" in each.read_bytes() for each in directory.glob("*.salvaged")] == [True]
     info = append(log, b"lost", producer_id=7, producer_epoch=0, base_sequence=0)
     assert (info.first_offset, info.duplicate) == (2, False)
@@ -91,7 +90,7 @@ def test_offsets_that_no_segment_could_span_are_no_lost_end(tmp_path):
     machine = Machine(tmp_path)
     log = write(machine, A0, b"first")
     log.env.schedule_in = no_flush
-    append_unflushed(log, build_batch([Record(1 << 32, 1_000, b"k", b"far")], base_offset=1 << 32))
+    log.append_as_follower(build_batch([Record(1 << 32, 1_000, b"k", b"far")], base_offset=1 << 32))
     machine.kill()
     assert start(tmp_path)[0] == [0, 1 << 32]
 

@@ -65,7 +65,7 @@ def test_a_segment_without_its_end_is_noticed_and_nothing_is_dropped(
     log.close_handles()
     os.truncate(log.segments[0].path, kept * len(batch(b"v")))
     found = harness.open(clean=False, recovery_point=recovery_point, log_start_offset=log_start)
-    assert found.gap_offset == gap
+    assert found.losses.gap_offset == gap
     assert contents(found)[-1] == (3, b"last")
 
 
@@ -79,7 +79,7 @@ def test_a_gap_is_found_again_after_a_stop_in_good_order(tmp_path: Path) -> None
     os.truncate(log.segments[0].path, 0)
     for _ in range(2):
         manager = Broker(tmp_path).start()
-        assert [each.gap_offset for each in manager.all_logs()] == [0]
+        assert [each.losses.gap_offset for each in manager.all_logs()] == [0]
         manager.shutdown()
 
 
@@ -101,7 +101,7 @@ def test_leader_epochs_that_a_killed_process_wrote_are_synced_by_the_next_flush(
     harness = Harness(tmp_path)
     log = harness.open()
     append(log, b"a", epoch=3)
-    log.store_leader_epochs()
+    log.epoch_file.store()
     log.close_handles()
     log = harness.open(clean=False)
     synced = syncs(monkeypatch)

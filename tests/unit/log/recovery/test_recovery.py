@@ -282,7 +282,7 @@ def test_progress_is_told(tmp_path: Path) -> None:
     told: list[tuple[int, int]] = []
     options = LoadOptions(clean=False, on_progress=lambda left, done: told.append((left, done)))
     log = open_log(str(harness.partition_dir), harness.config, harness.env, options)
-    assert [left for left, _ in told] == [*range(log.number_of_segments, -1, -1)]
+    assert [left for left, _ in told] == [*range(len(log.segments), -1, -1)]
     assert told[-1][1] == log.size
 
 

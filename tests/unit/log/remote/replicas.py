@@ -5,7 +5,6 @@ from dataclasses import replace
 from functools import partial
 
 from odradek.log.deletion.cuts import start_after_remote
-from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.records.record import iter_records
 from odradek.log.remote.batches import batches_in
 from odradek.log.remote.intent import Contradiction, allow_displacing
@@ -26,7 +25,7 @@ class Replica:
     def __init__(self, directory, store, config=TIERED):
         self.harness = Harness(directory, config)
         self.log = self.harness.open()
-        self.log.assign_topic_id(TOPIC_ID)
+        self.log.metadata_file.assign(TOPIC_ID)
         self.store = store
         self.logs = RemoteLogs(store, "cluster")
         self.remote = self.logs.of(self.log)
@@ -40,8 +39,8 @@ class Replica:
 
     def lead(self, epoch, is_unclean=False):
         self.epoch, self.is_serving, self.wanted_epoch = epoch, False, None
-        self.log.maybe_assign_epoch_start_offset(epoch, self.log.log_end_offset)
-        self.log.update_high_watermark(self.log.log_end_offset)
+        self.log.leader_epoch_cache.assign(epoch, self.log.log_end_offset, has_batch=False)
+        self.log.offsets.update_high_watermark(self.log.log_end_offset)
         leadership = Leadership(
             self.log,
             epoch,
@@ -67,7 +66,7 @@ class Replica:
     def _adopt(self, manifest, snapshot, end, salvages):
         start = manifest.log_start_offset
         start_after_remote(self.log, manifest.end_offset, start, manifest.epochs, snapshot, salvages=salvages)
-        self.log.maybe_assign_epoch_start_offset(self.epoch, manifest.end_offset)
+        self.log.leader_epoch_cache.assign(self.epoch, manifest.end_offset, has_batch=False)
         return True
 
     def configure(self, **settings):
@@ -84,14 +83,14 @@ class Replica:
 
     def roll(self):
         self.log.roll()
-        self.log.update_high_watermark(self.log.log_end_offset)
+        self.log.offsets.update_high_watermark(self.log.log_end_offset)
 
     def follow(self, leader, *ends):
         """Copy the leader's batches, in closed segments that end at these offsets."""
         for end in ends:
             while self.log.log_end_offset < end:
                 read = leader.log.read(self.log.log_end_offset, 1, min_one_message=True)
-                append_unflushed(self.log, read.records.read())
+                self.log.append_as_follower(read.records.read())
             self.roll()
         return self
 

@@ -53,7 +53,7 @@ def test_a_later_format_and_another_partitions_manifest_are_refused(replica):
 def test_the_manifest_stays_small_and_a_page_is_read_once(replica):
     a, b = replica().lead(0), replica()
     for count in range(1, 41):
-        a.log.maybe_increment_log_start_offset(count // 3, "test")
+        a.log.offsets.maybe_increment_log_start_offset(count // 3, "test")
         a.write(1).upload()
         assert a.store.objects[a.place.manifest_key].count(b'["000') <= 3
         before = len(a.store.requests)

@@ -3,7 +3,6 @@
 import pytest
 
 from odradek.log.deletion.retention import delete_old_segments
-from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.remote.intent import Contradiction, accept_settings, allow_displacing, load_intent
 from odradek.log.remote.leader.retention import delete_uploaded_segments
 from odradek.log.remote.leader.writer import EPOCH_MARGIN, Deposed
@@ -83,7 +82,7 @@ def test_an_idle_leader_does_not_sweep_the_pages_of_a_rebuilt_manifest(replica):
 def test_a_rebuild_leaves_out_what_was_deleted_displaced_or_abandoned(replica):
     a = replica().lead(0).write(2, 2, 2, 2).upload()
     b = replica().follow(a, 2, 5).lead(1, is_unclean=True).write(1).upload(10**9)
-    b.log.maybe_increment_log_start_offset(3, "test")
+    b.log.offsets.maybe_increment_log_start_offset(3, "test")
     b.store.fail("put", SNAPSHOT_FILE)
     with pytest.raises(StoreError):
         b.write(1).upload(10**9)
@@ -133,7 +132,7 @@ def test_objects_that_nothing_explains_stay(replica):
     a = replica().lead(0).write(2, 2).upload()
     stranger = a.place.key(f"{0:020d}-0-{'0' * 16}", part_file(0))
     a.store.put(stranger, b"records")
-    a.log.maybe_increment_log_start_offset(4, "test")
+    a.log.offsets.maybe_increment_log_start_offset(4, "test")
     sweep(a.lead(1))
     a.configure(**DISABLED)
     sweep(a)
@@ -289,7 +288,7 @@ def test_a_leader_without_its_checkpoints_serves_the_whole_history_again(replica
     a = replica().lead(0).write(2).lead(1).write(2).upload()
     assert a.trim() == 4
     a.write(1).log.leader_epoch_cache.truncate_from_start(4)
-    a.log.set_log_start_offset(4)
+    a.log.offsets.set_log_start_offset(4)
     sweep(a.lead(2))
     assert (a.log.log_start_offset, a.log.leader_epoch_cache.entries[:2]) == (0, [(0, 0), (1, 2)])
     assert a.remote_values() == values(0, 0, 2) + values(1, 2, 5)
@@ -443,7 +442,7 @@ def test_a_leader_uploads_the_part_of_a_gap_that_it_has(replica, position, start
 def test_the_log_start_waits_for_a_gap_at_the_front_that_is_in_the_active_segment(replica):
     a, b = replica().lead(0).write(4, 4).upload(), replica()
     for offset in range(8):
-        append_unflushed(b.log, a.log.read(offset, 1, min_one_message=True).records.read())
+        b.log.append_as_follower(a.log.read(offset, 1, min_one_message=True).records.read())
     assert without_segment(b, 0).lead(1).upload().log.log_start_offset == 0
     b.roll()
     assert b.upload().remote_values() == values(0, 0, 8)
@@ -455,6 +454,6 @@ def test_a_gap_that_was_filled_does_not_bring_back_records_that_were_deleted_sin
     earlier, start = replica().follow(a, 4, 8), 4 * position + 4
     without_segment(a, position).lead(1).write(4).upload()
     earlier.follow(a, 12)
-    a.log.maybe_increment_log_start_offset(start, "test")
+    a.log.offsets.maybe_increment_log_start_offset(start, "test")
     a.upload()
     assert earlier.lead(2).upload().log.log_start_offset == start

@@ -31,7 +31,7 @@ def test_a_follower_fetches_again_from_a_gap(
     log.update_config(LogConfig(cleanup_policy=frozenset({policy})))
     for _ in range(3):
         append(log, b"v")
-    log.gap_offset = 1
+    log.losses.gap_offset = 1
     broker.obey(leader, isr, epoch=1)
     assert log.log_end_offset == end
     append(log, b"later", epoch=1)
@@ -46,7 +46,7 @@ def test_an_isr_member_keeps_a_cleaned_range_and_the_only_copy(
     broker = LeadingBroker(tmp_path)
     manager = broker.manager.log_manager
     log = manager.get_or_create_log(TP, topic_id=TOPIC_ID)
-    log.gap_offset = 1
+    log.losses.gap_offset = 1
     for _ in range(3):
         append(log, b"v")
     manager.cleaner.manager.update_position(log.parent_dir, TP, first_dirty)

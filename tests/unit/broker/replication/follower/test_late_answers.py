@@ -50,7 +50,7 @@ def test_a_question_about_a_response(tmp_path, question, error):
     manager.log_manager.update_topic_config(TP.topic, {})
     for epoch in (1, 2):
         append(follower.log, b"v", epoch=epoch)
-    follower.log.update_high_watermark(2)
+    follower.log.offsets.update_high_watermark(2)
     leader.fetch, leader.epoch_end = lambda *_: {TP: RESPONSES[question]}, EpochEndOffset(1, 1)
     leader.ask = leader.read = lambda *_: None
     removed = remove_during(follower, question, error)
@@ -98,7 +98,7 @@ def test_a_resize_between_a_cut_and_the_next_question_leaves_no_offset_beyond_th
     for epoch in (1, 2):
         append(log, b"v", epoch=epoch)
     set_history(follower.broker.partition, History.ADOPTED)
-    log.update_high_watermark(22)
+    log.offsets.update_high_watermark(22)
     resized = []
 
     def epoch_end_offsets(asked):

@@ -209,13 +209,13 @@ def test_a_follower_of_a_blocked_directory_has_to_back_off_only_if_its_log_may_d
 def test_a_fetcher_leaves_out_a_partition_that_a_slow_background_call_keeps(broker):
     broker.lead([1, 2])
     partition, log = broker.partition, broker.partition.log
-    log.metadata_dirty = True
+    log.metadata_file.is_dirty = True
     assert can_follow(partition, has_records=True)
     with hanging(broker.home):
         check(broker.disks, 300)
         assert (can_follow(partition, has_records=True), can_follow(partition, has_records=False)) == (False, True)
-        assert log.metadata_dirty, "a question has no side effect"
-        log.metadata_dirty = False
+        assert log.metadata_file.is_dirty, "a question has no side effect"
+        log.metadata_file.is_dirty = False
         with taken(log.files_lock):
             assert can_follow(partition, has_records=True)
             partition.truncate_to(log.log_end_offset)
@@ -237,11 +237,11 @@ def test_a_directory_that_is_blocked_for_a_moment_is_still_described(broker):
 def test_the_topic_id_that_a_follower_needs_is_not_synced_behind_slow_background_work(broker):
     broker.lead([1, 2])
     partition, log, over = broker.partition, broker.partition.log, threading.Event()
-    log.metadata_dirty = True
+    log.metadata_file.is_dirty = True
     with hanging(broker.home):
         check(broker.disks, 300)
         broker.home.submit(Lane.BACKGROUND, over.wait)
-        broker.home.submit(Lane.BACKGROUND, log.maybe_flush_metadata_file)
+        broker.home.submit(Lane.BACKGROUND, log.metadata_file.maybe_flush)
         try:
             hurry_topic_id(partition)
             eventually(lambda: can_follow(partition, has_records=True))

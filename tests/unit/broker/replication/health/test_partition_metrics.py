@@ -56,7 +56,7 @@ def test_offsets_that_a_transaction_holds_back(broker: LeadingBroker, monkeypatc
     broker.lead([1, 2])
     broker.append()
     broker.fetch(1)
-    monkeypatch.setattr(type(broker.partition.log), "last_stable_offset", 0)
+    monkeypatch.setattr(type(broker.partition.log.offsets), "last_stable_offset", 0)
     assert told(broker)[-1] == 1
 
 

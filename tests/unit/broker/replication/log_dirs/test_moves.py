@@ -135,7 +135,7 @@ def test_a_move_while_records_come(broker: Broker) -> None:
     old = partition.log
     assert old is not None
     assert old.parent_dir == broker.x
-    old.maybe_increment_log_start_offset(3, "test")
+    old.offsets.maybe_increment_log_start_offset(3, "test")
     broker.begin(partition)
     future = partition.future_log
     assert future is not None
@@ -172,7 +172,11 @@ def test_a_move_while_records_come(broker: Broker) -> None:
     [
         (PartitionLog, lambda partition: partition.truncate_to(1), range(1)),
         (LogFileRange, lambda partition: partition.truncate_to(1), range(1)),
-        (PartitionLog, lambda partition: partition.log.maybe_increment_log_start_offset(4, "test"), range(4, 6)),
+        (
+            PartitionLog,
+            lambda partition: partition.log.offsets.maybe_increment_log_start_offset(4, "test"),
+            range(4, 6),
+        ),
     ],
     ids=["a cut before the search", "a cut before the bytes are read", "retention"],
 )
@@ -281,7 +285,7 @@ def test_records_deleted_under_the_copy(broker: Broker) -> None:
     broker.begin(partition)
     future_log.copy_slice(partition, 200)
     assert partition.log is not None
-    partition.log.maybe_increment_log_start_offset(35, "test")
+    partition.log.offsets.maybe_increment_log_start_offset(35, "test")
     delete_old_segments(partition.log)
     copy_all(partition)
     assert future_log.exchange(partition, broker.log_manager, 1 << 16)
@@ -321,7 +325,7 @@ def test_a_move_waits_at_offsets_that_a_power_failure_took(broker: Broker, is_ke
     partition.log.local.update_log_end_offset(5)
     if not is_kept:
         append(partition, b"after")
-        partition.log.gap_offset = 1
+        partition.log.losses.gap_offset = 1
     broker.begin(partition)
     moved: list[TopicPartition] = []
     quota: Any = SimpleNamespace(is_exceeded=lambda: False, record=lambda size: None)
@@ -329,7 +333,7 @@ def test_a_move_waits_at_offsets_that_a_power_failure_took(broker: Broker, is_ke
     mover._partitions.add(TP)
     assert 1_000 in [mover.step() for _ in range(4)]
     assert (moved, partition.future_log.log_end_offset) == ([], int(is_kept))
-    partition.log.gap_offset = None
+    partition.log.losses.gap_offset = None
     append(partition, b"next")
     expected = contents(partition.log)
     for _ in range(4):
@@ -438,8 +442,10 @@ def test_whatever_happens_both_logs_end_the_same(broker: Broker, seed: int) -> N
                 broker_log.truncate_to({TP: cut})
             follower_append(partition, epoch, b"epoch %d" % epoch)
         elif action == 3 and choose.random() < 0.3:
-            log.update_high_watermark(log.log_end_offset)
-            log.maybe_increment_log_start_offset(choose.randint(log.log_start_offset, log.log_end_offset), "test")
+            log.offsets.update_high_watermark(log.log_end_offset)
+            log.offsets.maybe_increment_log_start_offset(
+                choose.randint(log.log_start_offset, log.log_end_offset), "test"
+            )
             delete_old_segments(log)
         elif partition.future_log is not None:
             progress = future_log.copy_slice(partition, choose.randint(100, 2000)).progress

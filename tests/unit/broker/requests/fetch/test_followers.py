@@ -185,7 +185,7 @@ def test_a_high_watermark_is_told_but_ends_no_wait(leader: Server, follower: Fol
     follower.begin(wait_ms=500)
     log = leader.partition.log
     assert log is not None
-    log.update_high_watermark(0)
+    log.offsets.update_high_watermark(0)
     leader.partition.recheck_high_watermark()
     assert log.high_watermark == 1
     assert len(follower.reader.marked) == 1
@@ -219,7 +219,7 @@ def test_another_role_is_told_at_once(
 
 
 def test_a_start_that_retention_has_raised_is_told_by_the_next_fetch(leader: Server, follower: Follower) -> None:
-    assert leader.partition.log.maybe_increment_log_start_offset(1, "retention")
+    assert leader.partition.log.offsets.maybe_increment_log_start_offset(1, "retention")
     assert follower.fetch().log_start_offset == 1
 
 

@@ -21,7 +21,7 @@ def server(tmp_path):
         server.assign(number, 2, [1, 2], 1)
         for offset in range(3):
             server.at(number).append_as_follower(offset.to_bytes(8) + bytes(batch(b"x"))[8:])
-        server.at(number).log.update_high_watermark(1)
+        server.at(number).log.offsets.update_high_watermark(1)
     return server
 
 
@@ -42,7 +42,7 @@ def outcomes(link):
 
 
 def commit(server, offset):
-    server.at(0).log.update_high_watermark(offset)
+    server.at(0).log.offsets.update_high_watermark(offset)
     server.delayed.check_all(server.at(0).topic_partition)
 
 

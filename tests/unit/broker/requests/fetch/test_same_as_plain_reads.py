@@ -221,7 +221,7 @@ class Events:
         if (kind := self.random.random()) < 0.5:
             partition.append_as_follower(log.log_end_offset.to_bytes(8) + bytes(batch([b"x"]))[8:])
         elif kind < 0.8:
-            log.update_high_watermark(log.log_end_offset)
+            log.offsets.update_high_watermark(log.log_end_offset)
         else:
             partition.truncate_to(max(log.log_start_offset, log.log_end_offset - 2))
 
@@ -230,7 +230,7 @@ class Events:
 
     def retain(self, number, partition):
         log = partition.log
-        log.maybe_increment_log_start_offset(min(log.log_start_offset + 1, log.high_watermark), "retention")
+        log.offsets.maybe_increment_log_start_offset(min(log.log_start_offset + 1, log.high_watermark), "retention")
 
     def roll(self, number, partition):
         partition.log.roll()

@@ -36,7 +36,7 @@ def create_topic(broker, name, partitions=1, configs=None):
     slots = [(name, number) for number in range(partitions)]
     eventually(lambda: all(getattr(broker.partition(*slot), "is_leader", False) for slot in slots), "its leaders")
     for slot in slots:
-        broker.partition(*slot).log.maybe_flush_metadata_file()
+        broker.partition(*slot).log.metadata_file.maybe_flush()
 
 
 def allow_writes(broker, user, topic):

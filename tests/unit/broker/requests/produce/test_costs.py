@@ -9,7 +9,7 @@ import pytest
 
 from odradek.broker.requests.contract import LOOP
 from odradek.broker.requests.produce import admission, responses
-from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.local.access import LogAccess
 from odradek.log.records import budget
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression.codecs import Codec, compress
@@ -213,9 +213,9 @@ def test_a_partition_serves_others_while_a_batch_for_it_is_rebuilt(broker, monke
 
 
 def test_the_first_append_to_a_log_without_its_topic_id_goes_to_the_pool(broker, pooled, monkeypatch):
-    monkeypatch.setattr(PartitionLog, "_write_soon", lambda *_: None)  # a late background write would clear the flag
+    monkeypatch.setattr(LogAccess, "write_soon", lambda *_: None)  # a late background write would clear the flag
     topic = new_topic(broker)
-    broker.partition(topic).log.metadata_dirty = True
+    broker.partition(topic).log.metadata_file.is_dirty = True
     assert [results(*send(broker, batch_of(topic))) for _ in range(2)] == [[(NONE, 0)], [(NONE, 1)]]
     assert len(pooled) == 1
 

@@ -7,8 +7,8 @@ import pytest
 
 from odradek.broker.replication.log_dirs import future_log
 from odradek.log.partition import leader_appends
+from odradek.log.partition.journaling import LogJournal
 from odradek.log.partition.local.local_log import LocalLog
-from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.append_types import AppendOrigin
 from odradek.log.segments import file_records
 from odradek.network.protocol.errors import ErrorCode
@@ -38,7 +38,7 @@ def topic(broker):
 def write(log):
     run = leader_appends.Run(AppendOrigin.CLIENT, lambda _: False)
     run.batches[0] = checked(log, batch([b"v"]))
-    leader_appends.write_run(log, run, run.batches, log.latest_epoch)
+    log.append_as_leader(run, run.batches, log.latest_epoch)
     assert run.size > 0
     assert not run.special_results
 
@@ -102,7 +102,7 @@ def test_an_append_whose_log_moves_before_its_flush_is_committed(tmp_path, monke
         (other,) = set(directories) - {partition.log.parent_dir}
         request = batch_of(topic)
         request.acks, request.timeout_ms = -1, 30_000
-        with held(monkeypatch, PartitionLog, "sync") as arrived:
+        with held(monkeypatch, LogJournal, "sync") as arrived:
             (client,) = send(broker, request)
             assert arrived.wait(30)
             logs.moves.prefer(partition.topic_partition, other)

@@ -259,7 +259,7 @@ def test_the_starts_of_a_wide_deletion_are_stored_in_parallel(broker, monkeypatc
     wanted = [DeleteRecordsPartition(partition_index=number, offset=1) for number in range(24)]
     response = broker.call(DeleteRecordsRequest(topics=[DeleteRecordsTopic(name=topic, partitions=wanted)]), 1)
     assert [(each.error_code, each.low_watermark) for each in response.topics[0].partitions] == [(NONE, 1)] * 24
-    assert [broker.partition(topic, number).log.stored_start for number in range(24)] == [1] * 24
+    assert [broker.partition(topic, number).log.start_file.stored_start for number in range(24)] == [1] * 24
     assert (next(arrivals, None), together.broken) == (None, False)
 
 

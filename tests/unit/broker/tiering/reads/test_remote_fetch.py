@@ -88,7 +88,7 @@ def test_a_consumer_reads_remote_records_from_a_follower(tiered):
 
 def test_only_offsets_below_the_log_start_are_out_of_range(tiered):
     waiting = tiered.start_fetch(3)
-    tiered.log().maybe_increment_log_start_offset(8, "test")
+    tiered.log().offsets.maybe_increment_log_start_offset(8, "test")
     tiered.download()
     assert waiting[0].error is tiered.read(7).error is E.OFFSET_OUT_OF_RANGE
     assert tiered.consume(8) == list(range(8, 45))
@@ -250,7 +250,7 @@ def test_a_segment_that_retention_removed_is_not_damage(tiered):
     tiered.commit(manifest.starting_at(20), is_known=False)
     del tiered.store.objects[tiered.key(manifest.segments[0])]
     assert tiered.read(0).error is E.REPLICA_NOT_AVAILABLE
-    tiered.log().maybe_increment_log_start_offset(20, "the leader's")
+    tiered.log().offsets.maybe_increment_log_start_offset(20, "the leader's")
     assert tiered.read(0).error is E.OFFSET_OUT_OF_RANGE
 
 

@@ -46,7 +46,7 @@ def test_the_ends_of_both_tiers_need_no_request(tmp_path):
     broker.upload(deletes=False)
     found = {each: find(broker, each, False)[1:] for each in (-1, -2, -4, -5, -6)}
     assert found == {-1: (20, 3), -2: (0, 1), -4: (10, 3), -5: (19, 3), -6: (20, 3)}
-    broker.log().maybe_increment_log_start_offset(20, "test")
+    broker.log().offsets.maybe_increment_log_start_offset(20, "test")
     broker.commit(broker.remote.manifest.starting_at(20))
     assert [find(broker, each, False).offset for each in (-2, -4, -5, -6)] == [20, 20, -1, 20]
     assert not broker.downloads()
@@ -56,7 +56,7 @@ def test_a_search_by_time_covers_both_tiers(tiered):
     for offset in range(45):
         assert find(tiered, TIME + 10 * offset - 5) == (TIME + 10 * offset, offset, 1)
     assert find(tiered, TIME + 441) is None
-    tiered.log().maybe_increment_log_start_offset(23, "test")
+    tiered.log().offsets.maybe_increment_log_start_offset(23, "test")
     assert find(tiered, 0).offset == 23
 
 
@@ -79,13 +79,13 @@ def test_the_largest_timestamp_may_be_remote(tmp_path):
             broker.write(batch(b"v", timestamp=TIME + each))
         broker.upload(deletes=times != [7, 3])
     assert find(broker, -3) == (TIME + 9, 0, 1)
-    broker.log().maybe_increment_log_start_offset(1, "test")
+    broker.log().offsets.maybe_increment_log_start_offset(1, "test")
     assert find(broker, -3) == (TIME + 7, 3, 1)
 
 
 def test_version_0_lists_the_remote_segments(tiered):
     legacy = partial(partition_reads.legacy_offsets, tiered.partition, is_consumer=True)
-    tiered.log().maybe_increment_log_start_offset(4, "test")
+    tiered.log().offsets.maybe_increment_log_start_offset(4, "test")
     assert legacy(-1, 10) == [45, 40, 20, 4]
     tiered.clock.wall_ms = lambda: TIME + 1000
     assert legacy(TIME + 200, 10) == [4]
@@ -105,7 +105,7 @@ def test_a_search_never_passes_over_what_it_cannot_read(tiered):
     assert code_of(lambda: find(tiered, 0)) is E.CORRUPT_MESSAGE
     tiered.commit(tiered.remote.manifest.starting_at(20), is_known=False)
     assert code_of(lambda: find(tiered, 0)) is E.REPLICA_NOT_AVAILABLE
-    tiered.log().maybe_increment_log_start_offset(20, "the leader's")
+    tiered.log().offsets.maybe_increment_log_start_offset(20, "the leader's")
     assert find(tiered, 0).offset == 20
 
 
@@ -114,7 +114,7 @@ def test_a_search_continues_when_retention_overtakes_it(tiered):
 
     def expire(operation, key):
         tiered.store.before = lambda operation, key: None
-        tiered.log().maybe_increment_log_start_offset(20, "retention")
+        tiered.log().offsets.maybe_increment_log_start_offset(20, "retention")
         tiered.commit(manifest.starting_at(20))
         del tiered.store.objects[key]
 

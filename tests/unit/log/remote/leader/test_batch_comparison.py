@@ -52,7 +52,7 @@ def test_a_remote_segment_without_records_does_not_cover_local_records(replica, 
     assert a.trim() == 6
     b.lead(1, is_unclean=True).upload()
     assert a.lead(2).upload().bounds() == [(0, 2), (2, 6)]
-    c.lead(3).displace().log.maybe_increment_log_start_offset(2, "test")
+    c.lead(3).displace().log.offsets.maybe_increment_log_start_offset(2, "test")
     c.configure(retention_ms=10**9)
     getattr(c, retention)()
     assert c.log.log_start_offset == 2

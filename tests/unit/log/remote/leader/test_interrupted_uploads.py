@@ -51,7 +51,7 @@ def test_the_parts_go_if_the_upload_cannot_continue(replica, change):
     with pytest.raises(StoreError):
         leader.upload()
     if change == "start":
-        leader.log.maybe_increment_log_start_offset(7, "test")
+        leader.log.offsets.maybe_increment_log_start_offset(7, "test")
     else:
         leader.configure(remote_log_copy_disable=True)
     leader.upload().upload()

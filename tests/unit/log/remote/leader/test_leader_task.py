@@ -8,7 +8,6 @@ import pytest
 from odradek.log.deletion.cuts import cut_tail
 from odradek.log.deletion.retention import delete_old_segments
 from odradek.log.errors import CorruptRecordError
-from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.producers.snapshot import decode_snapshot
 from odradek.log.remote.leader.sweep import DISPLACED_RETENTION_MS
 from odradek.log.remote.leader.task import SWEEP_EVERY
@@ -49,7 +48,7 @@ def test_a_segment_waits_for_its_transactions(replica):
     in_transaction(a.log, 5)
     assert a.write(2, 2).upload().bounds() == [(0, 2)]
     abort(a.log, 5)
-    a.log.update_high_watermark(a.log.log_end_offset)
+    a.log.offsets.update_high_watermark(a.log.log_end_offset)
     assert (a.upload().bounds(), a.stored.stable_offset) == ([(0, 2), (2, 5), (5, 7)], 2)
     a.roll()
     assert a.upload().stored.stable_offset == 8
@@ -109,7 +108,7 @@ def test_a_fault_at_any_request_loses_nothing_and_leaves_nothing(replica, fault)
     a = replica().lead(0)
     for number in range(14):
         a.write(7, 1)
-        a.log.maybe_increment_log_start_offset(8 * number // 2, "test")
+        a.log.offsets.maybe_increment_log_start_offset(8 * number // 2, "test")
         first = len(a.store.requests)
         a.store.before = lambda *_, at=first + number: len(a.store.requests) == at + 1 and getattr(a.store, fault)()
         with suppress(StoreError):
@@ -124,7 +123,7 @@ def test_a_fault_at_any_request_loses_nothing_and_leaves_nothing(replica, fault)
 
 def test_a_store_that_refuses_deletions_still_gets_uploads(replica):
     a = replica().lead(0).write(2).upload().write(2)
-    a.log.maybe_increment_log_start_offset(2, "test")
+    a.log.offsets.maybe_increment_log_start_offset(2, "test")
     a.store.fail("delete")
     with pytest.raises(StoreError):
         a.upload()
@@ -138,7 +137,7 @@ def test_a_store_that_refuses_deletions_still_gets_uploads(replica):
 def test_expired_segments_stay_for_the_delay(replica):
     a = replica().lead(0).write(2, 2).upload()
     before = a.stored
-    a.log.maybe_increment_log_start_offset(3, "test")
+    a.log.offsets.maybe_increment_log_start_offset(3, "test")
     a.upload(100).harness.tick(99)
     assert (a.upload(100).bounds(), a.remote_values(before)) == ([(2, 4)], values(0, 0, 4))
     a.harness.tick(1)
@@ -224,7 +223,7 @@ def test_retention_on_a_replaced_disk_ignores_the_age_and_size_of_the_uploaded_r
 
 def test_retention_on_a_replaced_disk_ignores_the_uploaded_log_start_offset(replica):
     a = replica().lead(0).write(2, 2)
-    a.log.maybe_increment_log_start_offset(2, "test")
+    a.log.offsets.maybe_increment_log_start_offset(2, "test")
     a.upload()
     b = replica().lead(0)
     for age_ms in (0, 0, 100):
@@ -243,7 +242,7 @@ def test_retention_waits_while_the_oldest_records_are_in_a_segment_that_the_lead
     cut_tail(b.log, 4)
     append(b.lead(1, is_unclean=True).log, b"late", epoch=1, timestamp=b.harness.clock.wall_ms() - 100)
     b.roll()
-    b.log.maybe_increment_log_start_offset(2, "test")
+    b.log.offsets.maybe_increment_log_start_offset(2, "test")
     b.configure(retention_ms=50)
     assert b.expire(lambda _: True) == 2
     b.upload().harness.tick(51)
@@ -267,7 +266,7 @@ def test_a_remote_segment_without_records_does_not_vouch_for_those_before_it(rep
 def test_a_leader_takes_over_its_predecessors_log_start_offset(replica):
     a = replica().lead(0).write(2, 2, 2).upload()
     b = replica().follow(a, 6)
-    a.log.maybe_increment_log_start_offset(3, "test")
+    a.log.offsets.maybe_increment_log_start_offset(3, "test")
     a.upload()
     assert b.lead(1).upload().log.log_start_offset == 3
 
@@ -275,7 +274,7 @@ def test_a_leader_takes_over_its_predecessors_log_start_offset(replica):
 def test_but_not_over_records_of_another_history(replica):
     a = replica().lead(0).write(2, 4, 2).upload()
     b = replica().follow(a, 2)
-    a.log.maybe_increment_log_start_offset(6, "test")
+    a.log.offsets.maybe_increment_log_start_offset(6, "test")
     a.upload()
     b.lead(1, is_unclean=True).write(5).upload()
     assert b.remote_values() == values(0, 0, 2) + values(1, 2, 7)
@@ -291,7 +290,7 @@ def test_a_store_that_lacks_the_history_is_refused_until_that_is_accepted(replic
     with pytest.raises(StoreError, match=f"lacks offsets {2 * older_copy} to 3"):
         a.upload()
     assert (a.store.objects, a.log.log_start_offset) == (other, 0)
-    a.log.maybe_increment_log_start_offset(4, "test")
+    a.log.offsets.maybe_increment_log_start_offset(4, "test")
     assert a.upload().remote_values() == values(0, 4, 6)
 
 
@@ -339,7 +338,7 @@ def test_retention_by_size_counts_an_active_segment_once_if_an_earlier_leader_up
     a = replica().lead(0).write(2, 2, 2).upload()
     b = replica().follow(a, 2)
     for offset in range(2, 6):
-        append_unflushed(b.log, a.log.read(offset, 1, min_one_message=True).records.read())
+        b.log.append_as_follower(a.log.read(offset, 1, min_one_message=True).records.read())
     b.lead(1).upload().configure(retention_bytes=4 * BATCH)
     assert b.expire() == 2
 
@@ -374,7 +373,7 @@ def test_the_default_retention_counts_from_the_last_write_and_then_from_the_uplo
 def test_uploads_do_not_wait_for_the_end_of_a_long_sweep(replica, monkeypatch):
     monkeypatch.setattr("odradek.log.remote.leader.task.DELETIONS_PER_RUN", 2)
     a = replica().lead(0).write(*[1] * 7).upload().write(1)
-    a.log.maybe_increment_log_start_offset(7, "test")
+    a.log.offsets.maybe_increment_log_start_offset(7, "test")
     list(a.task.run(0))
     assert (a.bounds(), len(a.unlisted())) == ([(7, 8)], 7 + 2 - 2)  # with two pages
     assert a.upload().unlisted() == []
@@ -388,7 +387,7 @@ def test_a_tiered_log_frees_its_disk_whatever_its_cleanup_policy(replica):
 
 def test_an_empty_leader_does_not_reuse_the_offsets_of_expired_records(replica):
     a = replica().lead(0).write(2, 3).upload()
-    a.log.maybe_increment_log_start_offset(5, "test")
+    a.log.offsets.maybe_increment_log_start_offset(5, "test")
     assert a.upload().bounds() == []
     b = replica().lead(1).upload().write(1).upload()
     assert (b.log.log_start_offset, b.remote_values()) == (5, values(1, 5, 6))
@@ -397,6 +396,6 @@ def test_an_empty_leader_does_not_reuse_the_offsets_of_expired_records(replica):
 @pytest.mark.parametrize("is_new_epoch", [False, True])
 def test_a_log_start_that_is_not_recorded_deletes_no_object(replica, is_new_epoch):
     a = replica().lead(0).write(7, 1, 9).upload()
-    a.log.set_log_start_offset(8)  # as from a damaged checkpoint
+    a.log.offsets.set_log_start_offset(8)  # as from a damaged checkpoint
     sweep(a.lead(1) if is_new_epoch else a)
     assert (a.bounds(), a.remote_values()) == ([(0, 7), (7, 8), (8, 17)], values(0, 0, 17))

@@ -30,7 +30,7 @@ def test_records_stay_on_every_disk_while_an_object_is_missing_or_damaged(replic
 def test_deleting_the_records_of_a_missing_object_frees_the_disk(replica):
     leader = replica().lead(0).write(3, 3, 3).upload()
     leader.store.delete([leader.place.key(leader.stored.segments[1].name, part_file(0))])
-    leader.log.maybe_increment_log_start_offset(6, "DeleteRecords")
+    leader.log.offsets.maybe_increment_log_start_offset(6, "DeleteRecords")
     assert leader.trim() == 9
 
 

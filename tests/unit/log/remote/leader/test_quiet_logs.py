@@ -2,7 +2,6 @@
 
 import pytest
 
-from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.records.stored_checks import gap_batch
 from odradek.log.remote.leader.local_segments import roll_if_due, upload_lag_ms
 from tests.unit.log.harness import append
@@ -22,7 +21,7 @@ def write(leader, dated_ms=0):
     now_ms = leader.harness.clock.wall_ms()
     append(leader.log, b"0@%d" % leader.log.log_end_offset, timestamp=-1 if dated_ms is None else now_ms + dated_ms)
     leader.log.active_segment.set_modified(now_ms)
-    leader.log.update_high_watermark(leader.log.log_end_offset)
+    leader.log.offsets.update_high_watermark(leader.log.log_end_offset)
 
 
 @pytest.mark.parametrize("dated_ms", [0, YEAR_MS, -YEAR_MS, None], ids=["now", "ahead", "back", "undated"])
@@ -82,10 +81,10 @@ def test_an_idle_leader_makes_a_request_a_day(leader):
 def test_the_gap_of_an_empty_copy_ages_from_when_it_was_written(leader, is_uploaded):
     log, clock = leader.log, leader.harness.clock
     for gap in (gap_batch(0, 2, max_timestamp=0), gap_batch(2, 1002)):
-        append_unflushed(log, gap)
+        log.append_as_follower(gap)
     log.active_segment.set_modified(clock.wall_ms())
     leader.roll()
-    log.maybe_increment_log_start_offset(2, "DeleteRecords")
+    log.offsets.maybe_increment_log_start_offset(2, "DeleteRecords")
     leader.configure(retention_ms=HOUR_MS, retains_from_arrival=False)
     if is_uploaded:
         assert leader.upload().trim() == 1002
