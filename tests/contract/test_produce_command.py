@@ -2,6 +2,7 @@
 
 import json
 import re
+import random
 import signal
 import subprocess
 import time
@@ -83,9 +84,13 @@ def test_batches_are_split_to_fit_the_topic(cluster):
     assert values(cluster, topic) == numbers(20_000)
 
 
-def test_without_acknowledgements_batches_stay_below_half_a_mebibyte(cluster):
-    topic, lines = cluster.create_topic(configs={"max.message.bytes": str(512 << 10)}), [bytes(10_000)] * 200
-    assert produce(cluster, topic, "--acks", "0", stdin=b"\n".join(lines)).code == 0
+@pytest.mark.parametrize("compression", ["none", "zstd"])
+@pytest.mark.parametrize("limit", [20_000, 512 << 10])
+def test_batches_fit_the_topic_without_acknowledgements_too(cluster, limit, compression):
+    """The first records shrink well, so a later batch of as many is larger."""
+    topic, chance = cluster.create_topic(configs={"max.message.bytes": str(limit)}), random.Random(1)
+    lines = [bytes(900)] * 1200 + [chance.randbytes(450).hex().encode() for _ in range(1500)]
+    assert produce(cluster, topic, "--acks", "0", "--compression", compression, stdin=b"\n".join(lines)).code == 0
     eventually(lambda: values(cluster, topic) == lines, "all records", timeout_s=20)
 
 

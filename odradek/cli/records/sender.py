@@ -25,8 +25,6 @@ from odradek.reporting.plurals import counted
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 MAX_BATCH_BYTES = 1_000_000
 """It fits the default `max.message.bytes` of every Kafka."""
-_MAX_UNANSWERED_BYTES = 512 * 1024
-"""With `acks=0`, a batch that is too large is lost, since no response tells the sender to split it."""
 CREATION_TIMEOUT_MS = 10_000
 
 _SMALL_RECORD_BYTES = 1000  # taken to fit any topic
@@ -77,8 +75,10 @@ class Sender:
         self.batcher = Batcher(count, sticky, partition is not None, self._send, self.flush)
         self.batcher.uses_crc32 = partitioner == "librdkafka"
         # The topic's limit is learned from responses: reading its configs needs ZooKeeper and another ACL.
-        self.batcher.limit = (MAX_BATCH_BYTES if acks else _MAX_UNANSWERED_BYTES) - HEADER_SIZE
+        self.batcher.limit = MAX_BATCH_BYTES - HEADER_SIZE
         self.batcher.known_to_fit = _SMALL_RECORD_BYTES
+        self._largest_stored = _SMALL_RECORD_BYTES
+        """The size of the largest batch that the topic is known to take."""
         self._producer = _producer(client, acks, self._stored)
         self._target = topic, sticky
         self._sending: list[_Lines] = []
@@ -131,6 +131,8 @@ class Sender:
         self._target, self._sent_ms = (self._target[0], partition), self._clock.monotonic_ms()
         self._sending = [_Lines(data, len(numbers), self.codec, *times, numbers, size, self._split)]
         self.batcher.remove(partition)
+        if not self._acks:  # only a response can tell that a batch has to be split
+            self._producer.settings = self._producer.settings._replace(acks=int(len(data) > self._largest_stored))
         with self._attempt():
             self._producer.send(self._target, self._sending[:])
 
@@ -155,6 +157,7 @@ class Sender:
     def _stored(self, partition: TopicPartition, batch: Batch, offset: int) -> None:
         lines = self._sending.pop(0)
         self.batcher.known_to_fit = max(self.batcher.known_to_fit, lines.size)
+        self._largest_stored = max(self._largest_stored, len(lines.data))
         self.sent, self.last_sent = self.sent + lines.count, max(self.last_sent, lines.numbers[-1])
 
     def _split(self, first: _Lines, second: _Lines) -> None:
