@@ -15,7 +15,7 @@ import hashlib
 import threading
 from contextlib import suppress
 
-from odradek.log.remote.store.interface import Conflict, NotFound, Stored, StoreError, names_of, names_of_prefix
+from odradek.log.remote.store.interface import Conflict, NotFound, Store, Stored, StoreError, names_of, names_of_prefix
 
 
 def version_of(data):
@@ -23,7 +23,7 @@ def version_of(data):
     return hashlib.md5(data).hexdigest()
 
 
-class MemoryStore:
+class MemoryStore(Store):
     def __init__(self, objects=None):
         """Stores that are given the same dictionary are clients of one server, for use by one thread at a time."""
         self.objects = {} if objects is None else objects

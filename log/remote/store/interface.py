@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from concurrent.futures import Executor
 from typing import NamedTuple, Protocol
 
 _NAME = re.compile(r"[A-Za-z0-9._=+-]{1,255}")
@@ -55,6 +56,14 @@ class Store(Protocol):
 
     def put(self, key: str, data: bytes | bytearray | memoryview) -> None:
         """Write an object durably, whole or not at all, in one request."""
+
+    def add(self, key: str, data: bytes | bytearray | memoryview) -> None:
+        """Write one of many new objects. It is whole or absent, but may be durable only after `sync_names`."""
+        self.put(key, data)
+
+    def sync_names(self, keys: Iterable[str], threads: Executor) -> None:
+        """Make added objects durable. A store whose `add` is its `put` has nothing to do."""
+        return
 
     def replace(self, key: str, data: bytes, version: str | None) -> str:
         """Write an object if it has `version`, or with None if it does not exist. Returns the new version.

@@ -20,6 +20,7 @@ from odradek.log.remote.store.interface import (
     Archived,
     Conflict,
     NotFound,
+    Store,
     Stored,
     StoreError,
     is_name,
@@ -108,7 +109,7 @@ class _Mismatch(Conflict):
     """The server has compared the condition, whereas another conflict may be with a write that is under way."""
 
 
-class S3Store:
+class S3Store(Store):
     """A `Store` in an S3 bucket. Without `keys`, the role of the machine, container or pod is used.
 
     `reread` returns the current keys, which expire if they are temporary, or raises `ValueError`. A request that the

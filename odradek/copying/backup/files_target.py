@@ -17,7 +17,6 @@ from odradek.log.errors import LogError
 from odradek.log.records.batch import HEADER_SIZE, MAX_INT32, RecordBatch
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.old_formats import iter_entries
-from odradek.log.remote.store.folder import FolderStore
 from odradek.log.remote.store.interface import Store
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.clock import Clock
@@ -127,7 +126,7 @@ class FilesTarget:
         for partition in list(self._next):
             self._upload(partition)
         self._wait(0)
-        if self._unsynced and isinstance(self._store, FolderStore):
+        if self._unsynced:
             self._store.sync_names(self._unsynced, self._executor)
             self._unsynced = []
         self._save_progress()
@@ -169,11 +168,8 @@ class FilesTarget:
             self._folders[partition.topic] = next(self._new_folders)
         first, folder = collected.first, self._folders[partition.topic]
         file = RecordFile(folder, first.base_offset, len(data), crc32c(data), first.max_timestamp, collected.last)
-        key, write = file.key(partition), self._store.put
-        if isinstance(self._store, FolderStore):
-            write = self._store.add
-            self._unsynced.append(key)
-        self._uploads.append((self._executor.submit(write, key, data), file.size))
+        self._unsynced.append(key := file.key(partition))
+        self._uploads.append((self._executor.submit(self._store.add, key, data), file.size))
         self._uploading += file.size
         self.added_bytes += file.size
         saved = self._saved(partition)
