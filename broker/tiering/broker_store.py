@@ -21,7 +21,7 @@ logger = logging.getLogger("broker.tiering.broker_store")
 START_WAIT_MS = 5_000
 
 
-class BrokerStore:
+class BrokerStore(Store):
     """The `Store` of a broker, which probes the store that it wraps. `name` is that of the probe's object."""
 
     def __init__(self, store: Store, name: str, clock: Clock) -> None:

@@ -1,8 +1,8 @@
 """``odradek produce`` stores its input, or says exactly what it did not store."""
 
 import json
-import re
 import random
+import re
 import signal
 import subprocess
 import time
