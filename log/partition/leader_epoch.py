@@ -184,7 +184,9 @@ class LeaderEpochCache:
             epochs.append(epoch)
             starts.append(start_offset)
         if has_changed:
-            self._starts, self._epochs = interned(tuple(starts)), interned(tuple(epochs))
+            self._starts, self._epochs = tuple(starts), tuple(epochs)
+            if starts == [0]:  # as in all partitions whose records have had one leader
+                self._starts, self._epochs = interned(self._starts), interned(self._epochs)
             self.is_dirty, self.is_durable = True, False
         return has_changed
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import os
+from bisect import bisect_left
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
@@ -469,7 +470,9 @@ class ProducerStateManager:
 
     def delete_snapshot(self, offset: int) -> None:
         """Deletes the snapshot at `offset`, if there is one."""
-        self.forget_snapshots([offset])
+        known, at = self._snapshots, bisect_left(self._snapshots, offset)
+        if at < len(known) and known[at] == offset:
+            self._snapshots, self.is_durable = known[:at] + known[at + 1 :], False
         unlink_if_exists(self.snapshot_path(offset))
 
     def forget_snapshots(self, offsets: Iterable[int]) -> list[int]:

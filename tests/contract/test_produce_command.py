@@ -94,6 +94,14 @@ def test_batches_fit_the_topic_without_acknowledgements_too(cluster, limit, comp
     eventually(lambda: values(cluster, topic) == lines, "all records", timeout_s=20)
 
 
+def test_batches_fit_a_topic_that_decompresses_them_without_acknowledgements_too(cluster):
+    """As sent, the batch of the first record is larger than those that follow."""
+    topic = cluster.create_topic(configs={"max.message.bytes": "600000", "compression.type": "uncompressed"})
+    lines = [random.Random(1).randbytes(50_000).hex().encode(), *[bytes(900)] * 2500]
+    assert produce(cluster, topic, "--acks", "0", "--compression", "zstd", stdin=b"\n".join(lines)).code == 0
+    eventually(lambda: values(cluster, topic) == lines, "all records", timeout_s=20)
+
+
 def test_a_record_that_is_too_large_ends_the_input_at_its_line(cluster):
     topic = cluster.create_topic(partitions=3, configs={"max.message.bytes": "2000"})
     lines = [b"%s:%s" % (number, number) for number in numbers(20)]

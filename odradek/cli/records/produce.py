@@ -89,7 +89,7 @@ class _Command(click.Command):
     default="all",
     type=click.Choice(["all", "1", "0"]),
     show_default=True,
-    help="Wait for all in-sync replicas, for the leader (1), or not at all (0).",
+    help="Wait for all in-sync replicas, for the leader (1), or only for the largest batch so far (0).",
 )
 @click.option(
     "--linger-ms", default=20, type=Milliseconds(0), show_default=True,

@@ -132,7 +132,8 @@ class Sender:
         self._sending = [_Lines(data, len(numbers), self.codec, *times, numbers, size, self._split)]
         self.batcher.remove(partition)
         if not self._acks:  # only a response can tell that a batch has to be split
-            self._producer.settings = self._producer.settings._replace(acks=int(len(data) > self._largest_stored))
+            is_untried = len(data) > self._largest_stored or size > self.batcher.known_to_fit  # a topic may recompress
+            self._producer.settings = self._producer.settings._replace(acks=int(is_untried))
         with self._attempt():
             self._producer.send(self._target, self._sending[:])
 

@@ -244,12 +244,12 @@ def test_lines_of_a_family_are_worked_out_once_for_each_object(monkeypatch: pyte
     monkeypatch.setattr(exposition_module, "series_of", noted)
     metrics = MetricsRegistry()
     family = metrics.family("kafka.log", "Log", ("topic",), ("Size", "Start"), lambda sizes: sizes)
-    family.add((1.0, 2.0), "a")
+    family.add((1.0, 2.0), ("a",))
     exposition = Exposition(metrics)
     page(exposition)
-    family.add((3.0, 4.0), "b")
+    family.add((3.0, 4.0), ("b",))
     page(exposition)
     assert worked_out == ["a", "a", "b", "b"]
-    family.add((5.0, 6.0), "a")  # a topic that was deleted and made again
+    family.add((5.0, 6.0), ("a",))  # a topic that was deleted and made again
     assert value(page(exposition), "kafka_log_log_size", topic="a") == 5
     assert worked_out == ["a", "a", "b", "b", "a", "a"]
