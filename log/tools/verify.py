@@ -15,6 +15,7 @@ from odradek.log.errors import CorruptSnapshotError, LogError
 from odradek.log.files.checkpoint import (
     OFFSET_CHECKPOINTS,
     RECORDED_START,
+    RECOVERY_POINT_CHECKPOINT,
     START_CHECKPOINT,
     OffsetCheckpoint,
     read_checked,
@@ -137,6 +138,8 @@ class Verifier:
             yield from self._partition(directory, clean, ends)
         if directories != [path]:
             yield from self._log_directory(path, ends)
+        elif (path.parent / CLEAN_SHUTDOWN_FILE).exists():
+            yield from _checkpoint(path.parent / RECOVERY_POINT_CHECKPOINT, ends, has_all=False)
         for nested in process_directories(path).values():
             yield from self.verify(nested)
 
@@ -149,18 +152,7 @@ class Verifier:
         except LogError as error:
             yield Finding(Severity.ERROR, str(path / META_PROPERTIES), str(error))
         for name in OFFSET_CHECKPOINTS:
-            try:
-                entries = OffsetCheckpoint(path / name).read()
-            except LogError as error:
-                yield Finding(Severity.ERROR, str(path / name), str(error))
-                continue
-            for tp, offset in entries.items():
-                end = ends.get(str(tp))
-                if end is None:
-                    yield Finding(Severity.NOTE, str(path / name), f"lists {tp}, which is not in this log directory")
-                elif offset > end:
-                    text = f"has offset {offset} for {tp}, whose log ends at {end}"
-                    yield Finding(Severity.WARNING, str(path / name), text)
+            yield from _checkpoint(path / name, ends, has_all=True)
 
     # A partition directory
 
@@ -307,6 +299,28 @@ def _stored_epochs(directory: Path) -> LeaderEpochCache:
         return LeaderEpochCache(leader_epoch_checkpoint(directory))
     except LogError:  # `_small_files` reports it
         return LeaderEpochCache(None)
+
+
+def _checkpoint(path: Path, ends: dict[str, int], *, has_all: bool) -> Iterator[Finding]:
+    """Compare a checkpoint with the `ends` of logs by directory name. `has_all` if those are all of the log directory.
+
+    A clean stop writes each log's end as its recovery point, so whatever is missing below that has been lost.
+    """
+    try:
+        entries = OffsetCheckpoint(path).read()
+    except LogError as error:
+        yield Finding(Severity.ERROR, str(path), str(error))
+        return
+    is_exact = path.name == RECOVERY_POINT_CHECKPOINT and (path.parent / CLEAN_SHUTDOWN_FILE).exists()
+    for tp, offset in entries.items():
+        end = ends.get(str(tp))
+        if end is None and has_all:
+            is_lost = is_exact and offset > 0 and not any(path.parent.glob(f"{tp}.*"))  # not just renamed
+            text = f"lists {tp}, which is not in this log directory"
+            yield Finding(Severity.ERROR if is_lost else Severity.NOTE, str(path), text)
+        elif end is not None and offset > end:
+            text = f"has offset {offset} for {tp}, whose log ends at {end}"
+            yield Finding(Severity.ERROR if is_exact else Severity.WARNING, str(path), text)
 
 
 def _lost_segments(directory: Path, bases: list[int]) -> Iterator[Finding]:

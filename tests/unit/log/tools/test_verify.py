@@ -118,3 +118,31 @@ def test_damaged_offsets_are_not_called_a_normal_gap(directory: Path) -> None:
     path.write_bytes(data)
     assert _errors(directory)
     assert [each for each in Verifier().verify(directory) if "gap" in each.message] == []
+
+
+@pytest.fixture
+def stopped(tmp_path: Path) -> Path:
+    """A log directory after a clean stop."""
+    shutil.copytree(LOGS / "1_clean" / "data", tmp_path / "data")
+    (tmp_path / "data" / ".kafka_cleanshutdown").write_text("{}")
+    return tmp_path / "data"
+
+
+@pytest.mark.parametrize("verified", [".", "golden-0"])
+def test_a_lost_last_segment_is_an_error_after_a_clean_stop(stopped: Path, verified: str) -> None:
+    assert _errors(stopped / verified) == []
+    last = max((stopped / "golden-0").glob("*.log"))
+    for path in last.parent.glob(f"{last.stem}.*"):
+        path.unlink()
+    (error,) = _errors(stopped / verified)
+    assert f"for golden-0, whose log ends at {int(last.stem)}" in error
+    (stopped / ".kafka_cleanshutdown").unlink()  # a truncation may have come after the last checkpoint
+    assert _errors(stopped / verified) == []
+
+
+def test_a_lost_partition_is_an_error_after_a_clean_stop(stopped: Path) -> None:
+    (stopped / "golden-0").rename(stopped / f"golden-0.{'a' * 32}-future")
+    assert _errors(stopped) == []
+    shutil.rmtree(stopped / f"golden-0.{'a' * 32}-future")
+    (error,) = _errors(stopped)
+    assert "lists golden-0, which is not in this log directory" in error
