@@ -329,8 +329,10 @@ class Producer:
                 if result.error_code in _STORED:
                     self._stored(partition, waiting, result.base_offset)
                 else:
-                    details = " ".join(each.batch_index_error_message or "" for each in result.record_errors).strip()
-                    refusal = ApiError(ErrorCode.of(result.error_code), details or result.error_message)
+                    details = " ".join(
+                        dict.fromkeys(each.batch_index_error_message or "" for each in result.record_errors)
+                    )
+                    refusal = ApiError(ErrorCode.of(result.error_code), details.strip() or result.error_message)
                     self._recover(partition, waiting, refusal)
         if request.batches:
             raise ProtocolError(f"the Produce response of broker {request.leader} lacks {min(request.batches)}")
