@@ -1,6 +1,6 @@
 """Applies a scenario's changes to real topics, and waits until every broker shows them."""
 
-from confluent_kafka import Producer, TopicPartition
+from confluent_kafka import KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
 from odradek.timer.polling import wait_until
@@ -63,6 +63,8 @@ class Topics:
 
         def is_visible():
             (future,) = admin.list_offsets({partition: OffsetSpec.latest()}, request_timeout=60).values()
+            if (error := future.exception()) and error.args[0].code() == KafkaError.NOT_LEADER_FOR_PARTITION:
+                return False  # a disk drags, and this client does not retry
             return future.result().offset == change.ends[change.partition]
 
         assert wait_until(is_visible, CLOCK, 60_000), change
