@@ -44,7 +44,7 @@ from odradek.log.files.names import (
 from odradek.log.files.partition_metadata import PartitionMetadataFile
 from odradek.log.files.read_errors import UnreadableError
 from odradek.log.files.seals import REMOVALS_FILE, is_seal, remove_if_torn, unseal
-from odradek.log.journal.link import LINK_FILE
+from odradek.log.journal.link import LINK_FILE, JournalLink, read_link
 from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
 from odradek.log.partition.local.local_log import LocalLog, LogEnvironment, open_segment
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
@@ -388,13 +388,24 @@ class _Loader:
         options = self.options
         if not options.clean:
             self._recover_unflushed(has_crashed=has_crashed)
+        is_blank = not len(self.segments) and not self._shows_records()
         end = self._log_end_unless_below_start()
-        self.is_shortened |= end is None or end < options.recovery_point
+        self.is_shortened |= not is_blank and (end is None or end < options.recovery_point)
         if end is None:
             self.segments.add(self._new_segment(options.log_start_offset))
             end = options.log_start_offset
             return min(options.recovery_point, end), end
         return (end if options.clean else min(options.recovery_point, end)), end
+
+    def _shows_records(self) -> bool:
+        """Whether anything but its segments shows that the log has had a record.
+
+        The files of a log without one are not synced, so a power cut may leave its directory with any of them.
+        """
+        link = read_link(self.directory) or JournalLink(0)
+        offsets = self.options.recovery_point, self.options.log_start_offset, self.stored_start, link.synced_offset
+        later = self.producers.latest_snapshot_offset, self.epochs.next_start(0)
+        return any((*offsets, *later, link.term))
 
     def _check_clean_end(self) -> None:
         """Treat the stop as unclean if the log ends below its recovery point.
