@@ -110,7 +110,10 @@ def _dump_batches(path: Path, options: DumpOptions) -> Iterator[Item]:
             for position, batch in read_batches(file.fileno()):
                 if options.max_bytes is not None and position >= options.max_bytes:
                     return
-                yield Item("batch", _batch_fields(batch, position))
+                fields = _batch_fields(batch, position)
+                yield Item("batch", fields)
+                if not fields["isvalid"]:
+                    yield Item("problem", {"text": f"{path}: the batch at position {position} has a wrong checksum"})
                 valid = position + batch.size_in_bytes
                 if not options.deep:
                     continue

@@ -69,8 +69,8 @@ def dump(
 ) -> None:
     """Show the content of segments, indexes, producer snapshots, checkpoints and metadata files.
 
-    The output has the format of kafka-dump-log. The exit code is 1 if a file cannot be parsed or does not match its
-    segment.
+    The output has the format of kafka-dump-log. The exit code is 1 if a file cannot be parsed, has a wrong checksum,
+    or does not match its segment.
     """
     options = DumpOptions(
         deep=deep_iteration or print_data_log or decoder is not None,

@@ -62,6 +62,17 @@ def test_dump_of_damage_fails(tmp_path: Path) -> None:
     assert "line 1" in result.stderr
 
 
+def test_dump_fails_if_it_has_printed_altered_data(tmp_path: Path) -> None:
+    path = tmp_path / "00000000000000000000.log"
+    path.write_bytes((PARTITION / path.name).read_bytes().replace(b"key-0", b"kez-0", 1))
+    result = _run("dump", "--print-data-log", str(path))
+    assert result.exit_code == 1
+    assert f"{path}: the batch at position 0 has a wrong checksum" in result.stdout
+    assert "kez-0" in result.stdout
+    assert result.stdout.count("isvalid: false") == result.stdout.count("wrong checksum") == 1
+    assert "isvalid: true" in result.stdout
+
+
 def test_verify(tmp_path: Path) -> None:
     target = tmp_path / "golden-0"
     shutil.copytree(PARTITION, target)
