@@ -216,7 +216,8 @@ class Scrubber:
                 if len(damage_of(log)) < len(log.losses.damage):  # retention has deleted it
                     with suppress(LogError):
                         change_damage(log, list)
-                bases = log.local.segments.base_offsets() if log.size or len(log.segments) > 1 else ()
+                segments = log.local.segments
+                bases = segments.base_offsets() if log.size or len(segments) > 1 else ()
                 places = (_Place(log.topic_partition, base) for base in bases)
                 self._pass.waiting.update(dict.fromkeys(place for place in places if place > self._position))
         if not self._pass:

@@ -133,26 +133,27 @@ class Verifier:
         directories = partition_directories(path)
         for found in find_unreplayed(directories):
             yield Finding(Severity.WARNING, str(found.directory), found.message)
+        is_partition = directories == [path]
+        clean = ((path.parent if is_partition else path) / CLEAN_SHUTDOWN_FILE).exists()
         for directory in directories:
-            clean = (directory.parent / CLEAN_SHUTDOWN_FILE).exists()
             yield from self._partition(directory, clean, ends)
-        if directories != [path]:
-            yield from self._log_directory(path, ends)
-        elif (path.parent / CLEAN_SHUTDOWN_FILE).exists():
-            yield from _checkpoint(path.parent / RECOVERY_POINT_CHECKPOINT, ends, has_all=False)
+        if not is_partition:
+            yield from self._log_directory(path, clean, ends)
+        elif clean:
+            yield from _checkpoint(path.parent / RECOVERY_POINT_CHECKPOINT, clean, ends, has_all=False)
         for nested in process_directories(path).values():
             yield from self.verify(nested)
 
     # A log directory
 
-    def _log_directory(self, path: Path, ends: dict[str, int]) -> Iterator[Finding]:
+    def _log_directory(self, path: Path, clean: bool, ends: dict[str, int]) -> Iterator[Finding]:
         try:
             if read_meta_properties(path) is None:
                 yield Finding(Severity.NOTE, str(path / META_PROPERTIES), "is missing")
         except LogError as error:
             yield Finding(Severity.ERROR, str(path / META_PROPERTIES), str(error))
         for name in OFFSET_CHECKPOINTS:
-            yield from _checkpoint(path / name, ends, has_all=True)
+            yield from _checkpoint(path / name, clean, ends, has_all=True)
 
     # A partition directory
 
@@ -301,7 +302,7 @@ def _stored_epochs(directory: Path) -> LeaderEpochCache:
         return LeaderEpochCache(None)
 
 
-def _checkpoint(path: Path, ends: dict[str, int], *, has_all: bool) -> Iterator[Finding]:
+def _checkpoint(path: Path, clean: bool, ends: dict[str, int], *, has_all: bool) -> Iterator[Finding]:
     """Compare a checkpoint with the `ends` of logs by directory name. `has_all` if those are all of the log directory.
 
     A clean stop writes each log's end as its recovery point, so whatever is missing below that has been lost.
@@ -311,7 +312,7 @@ def _checkpoint(path: Path, ends: dict[str, int], *, has_all: bool) -> Iterator[
     except LogError as error:
         yield Finding(Severity.ERROR, str(path), str(error))
         return
-    is_exact = path.name == RECOVERY_POINT_CHECKPOINT and (path.parent / CLEAN_SHUTDOWN_FILE).exists()
+    is_exact = clean and path.name == RECOVERY_POINT_CHECKPOINT
     for tp, offset in entries.items():
         end = ends.get(str(tp))
         if end is None and has_all:

@@ -339,9 +339,8 @@ def _follow_start(partition: Partition, log: PartitionLog, peers: Peers) -> None
     with partition.lock:
         for each in () if summary is None else summary.passed:
             passed = events.LeaderPassed(range(each.start, each.end), log.high_watermark)
-            if Effect.ASK_AGAIN in log.offsets.change_start(
-                passed, "the leader has found no copy of the earlier segments"
-            ):
+            effects = log.offsets.change_start(passed, "the leader has found no copy of the earlier segments")
+            if Effect.ASK_AGAIN in effects:
                 return
         log.offsets.change_start(events.LeaderAnswered(_front(partition, log)))
     log.start_file.store()
