@@ -63,9 +63,10 @@ class Machines:
                 self.cluster.patch(portions, "SIZE", 1)
                 self._stories += [self._crash_between_portions] * 3
 
-    def next(self) -> None:
+    def next(self, story: str | None) -> None:
+        """Play the named story, or a drawn one."""
         self._pause(1_200)
-        self.rng.choice(self._stories)()
+        (getattr(self, f"_{story}") if story else self.rng.choice(self._stories))()
 
     def start_all(self) -> None:
         for broker in self._shuffled():

@@ -17,6 +17,8 @@ from tests.simulation.tiered.run import import_tiering
 
 MUTATIONS = Mutations()
 mutation = MUTATIONS.add
+STORIES = {"a_silent_replica_is_awaited_for_ever": "cut_off_follower"}
+"""The only story that can show a mutant, if drawn stories reach it too rarely."""
 
 
 @mutation(Invariant.NO_FALSE_ALARM)
@@ -73,4 +75,4 @@ if __name__ == "__main__":
     fix_hashes(__spec__.name)
     import_tiering()
     freeze_modules()
-    raise SystemExit(find_mutants(__spec__.name, MUTATIONS, lambda name, seed: run(seed)))
+    raise SystemExit(find_mutants(__spec__.name, MUTATIONS, lambda name, seed: run(seed, STORIES.get(name))))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from random import Random
 
@@ -53,7 +54,8 @@ _TOLD = (
 class Run:
     """Two topics of one partition, on three brokers; one seed in six has two brokers, and one in twelve has one."""
 
-    def __init__(self, seed: int, directory: Path) -> None:
+    def __init__(self, seed: int, directory: Path, story: str | None) -> None:
+        self.story = story
         self.rng = rng = Random(f"{seed} operators")
         self.wait_ms = rng.choice((300_000, 300_000, 1_500))
         config = CONFIG | {"odradek.election.wait.ms": str(self.wait_ms)}
@@ -80,7 +82,7 @@ class Run:
         machines = Machines(replicas, self.elections, [consumer, operator, *writers], self.counts)
         end_ms = cluster.runtime.now_ms() + DURATION_MS
         while cluster.runtime.now_ms() < end_ms:
-            machines.next()
+            machines.next(self.story)
         cluster.note("the operators go home")
         cluster.net.slowest_ms = 2.0
         machines.start_all()
@@ -135,6 +137,6 @@ class Run:
         return None
 
 
-def run(seed: int) -> Outcome:
+def run(seed: int, story: str | None = None) -> Outcome:
     import_tiering()
-    return run_seed(seed, Run, _TOLD)
+    return run_seed(seed, partial(Run, story=story), _TOLD)
