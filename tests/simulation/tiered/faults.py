@@ -28,7 +28,8 @@ _NOTICED_MS = 10_000
 class Faults:
     """Without `is_lossy`, a broker loses data only while every replica is in sync, and nothing else fails meanwhile."""
 
-    def __init__(self, cluster: Cluster, server: Server, is_lossy: bool) -> None:
+    def __init__(self, cluster: Cluster, server: Server, is_lossy: bool, fault: str | None = None) -> None:
+        """`fault` names the only kind to use. Otherwise some kinds are drawn."""
         self._cluster = cluster
         self._server = server
         self._is_lossy = is_lossy
@@ -40,7 +41,7 @@ class Faults:
             kinds += [self._elect_unclean] * (5 if is_lossy else 0)
         else:
             kinds += [self._power, self._power, self._replace_disk]
-        self._kinds = rng.sample(kinds, rng.randint(3, len(kinds)))
+        self._kinds = [getattr(self, f"_{fault}")] if fault else rng.sample(kinds, rng.randint(3, len(kinds)))
 
     def start(self, broker: SimBroker) -> None:
         """Each start has another segment size, so replicas have different segment boundaries."""

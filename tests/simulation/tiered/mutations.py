@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from types import SimpleNamespace
 
 from odradek.broker.assembly import tiering
@@ -33,6 +34,8 @@ from tests.simulation.tiered.run import Run, import_tiering, run
 MUTATIONS = Mutations()
 RECOVERIES: set[str] = set()
 """Tried on the seeds of `--recoveries`."""
+FAULTS = {"a_sweep_takes_the_objects_of_later_leaders": "isolate"}
+"""The only kind of fault for a mutant that drawn kinds show too rarely."""
 
 
 def _is_broker() -> bool:
@@ -313,7 +316,7 @@ def a_rebuild_keeps_only_what_the_old_manifest_lists(patch: Patch) -> None:
 
 
 def simulate(name: str, seed: int) -> Outcome:
-    return run(seed, Recovery if name in RECOVERIES else Run)
+    return run(seed, Recovery if name in RECOVERIES else partial(Run, fault=FAULTS.get(name)))
 
 
 if __name__ == "__main__":

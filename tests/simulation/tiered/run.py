@@ -65,7 +65,7 @@ _TOLD = ("log.remote", "broker.tiering", "log.deletion.cuts", "log.partition")
 class Run:
     """One seed in eight has a single broker. Those and four in ten of the others may lose committed records."""
 
-    def __init__(self, seed: int, directory: Path) -> None:
+    def __init__(self, seed: int, directory: Path, fault: str | None = None) -> None:
         self.rng = rng = Random(f"{seed} tiered")
         is_alone = rng.random() < 1 / 8
         is_lossy = is_alone or rng.random() < 0.4
@@ -75,7 +75,7 @@ class Run:
         self.server = Server(cluster, self.counts)
         self.judge = self.server.observer = Judge(cluster, self.server.objects, self.counts, is_lossy)
         self.judge.configs = {topic: topic_config(rng, is_lossy) for topic in (LEDGER, PASSING)}
-        self.faults = Faults(cluster, self.server, is_lossy)
+        self.faults = Faults(cluster, self.server, is_lossy, fault)
         cluster.new_store = lambda: SimulatedStore(self.server)
         cluster.note(f"lossy: {is_lossy}, {self.judge.configs}, {[config[name] for name in VARIED]}")
 
