@@ -223,13 +223,16 @@ def test_tables_of_the_previous_release_adopt_a_contract(job, kind, cluster, tmp
         released.run(*command, "--registry", schemas.path)
         returning = make_topic(cluster, 1)
         send(cluster, returning, [Record(None, b"b")])
-        appended = table_command(cluster, kind, tmp_path / "a", topic, "--option", "failOnDataLoss=false")
-        released.run(*appended, "--topics", f"{topic},{returning}")
-        released.run(*appended)
+        both, one = (
+            table_command(cluster, kind, tmp_path / "a", topics, "--option", "failOnDataLoss=false")
+            for topics in (f"{topic},{returning}", topic)
+        )
+        released.run(*both)
+        released.run(*one)
         if kind == "iceberg":
             released.sql(f"ALTER TABLE {sql_name(released, kind, path)} ADD COLUMN _deleted boolean")
     send(cluster, returning, [Record(None, b"c")])
-    assert job.run(*appended, "--topics", f"{topic},{returning}")["records"] == 1
+    assert job.run(*both)["records"] == 1
     assert read_table(kind, tmp_path / "a").num_rows == 4
     changes.job = job
     changes.check_a_rename()
