@@ -16,6 +16,7 @@ from odradek.broker.tiering.reads import offsets, records
 from odradek.controller.partitions import replica_reports
 from odradek.log.files.handles import file_names
 from odradek.log.files.names import segment_bases
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.recovery import loader
 from odradek.log.remote import intent, lineage, manifest_format, reader, rebuilding, upload
 from odradek.log.remote.batches import NO_PRODUCERS
@@ -28,13 +29,16 @@ from tests.simulation.real.run import freeze_modules
 from tests.simulation.real.runtime import runtime
 from tests.simulation.seeds import Outcome, find_mutants, fix_hashes
 from tests.simulation.tiered import store as simulated_store
-from tests.simulation.tiered.recoveries import Recovery
+from tests.simulation.tiered.recoveries import CHECKPOINTS, Recovery
 from tests.simulation.tiered.run import Run, import_tiering, run
 
 MUTATIONS = Mutations()
 RECOVERIES: set[str] = set()
 """Tried on the seeds of `--recoveries`."""
-FAULTS = {"a_sweep_takes_the_objects_of_later_leaders": "isolate"}
+FAULTS = {
+    "a_sweep_takes_the_objects_of_later_leaders": "isolate",
+    "a_log_start_that_is_not_recorded_deletes": CHECKPOINTS,
+}
 """The only kind of fault for a mutant that drawn kinds show too rarely."""
 
 
@@ -237,14 +241,7 @@ def a_log_start_from_doubted_settings_deletes(patch: Patch) -> None:
 
 @of_recoveries(Invariant.UPLOADS_SURVIVE)
 def a_log_start_that_is_not_recorded_deletes(patch: Patch) -> None:
-    take_over = task.take_over
-
-    def believing(writer, reader):
-        log = writer.leadership.log
-        log.start_owner.value = log.start._replace(recorded=log.log_start_offset)
-        return take_over(writer, reader)
-
-    patch.setattr(task, "take_over", believing)
+    patch.setattr(PartitionLog, "recorded_start", PartitionLog.log_start_offset)
 
 
 @of_recoveries(Invariant.TIERED_READS)
@@ -316,7 +313,7 @@ def a_rebuild_keeps_only_what_the_old_manifest_lists(patch: Patch) -> None:
 
 
 def simulate(name: str, seed: int) -> Outcome:
-    return run(seed, Recovery if name in RECOVERIES else partial(Run, fault=FAULTS.get(name)))
+    return run(seed, partial(Recovery if name in RECOVERIES else Run, fault=FAULTS.get(name)))
 
 
 if __name__ == "__main__":

@@ -11,6 +11,7 @@ from random import Random
 from typing import Any, NamedTuple
 
 from odradek.broker.replication.health.only_copies import without_logs
+from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.payloads import decode_config, decode_controller, decode_topic
 from odradek.log.files.checkpoint import START_CHECKPOINT
@@ -76,7 +77,9 @@ class Backup(NamedTuple):
 class Recovery:
     """One partition on one or two brokers. Its clients wait for each response, so the story is a straight line."""
 
-    def __init__(self, seed: int, directory: Path) -> None:
+    def __init__(self, seed: int, directory: Path, fault: str | None = None) -> None:
+        """`fault` is the fate of all replicas' files. Otherwise it is drawn."""
+        self.fault = fault
         self.rng = rng = Random(f"{seed} recovery")
         config = CONFIG | {"odradek.remote.delete.delay.ms": "0", "log.segment.bytes": "900"}
         self.cluster = cluster = Cluster(seed, directory, rng.choice((1, 1, 2)), config)
@@ -194,7 +197,7 @@ class Recovery:
         common, is_together = rng.choice(self.backups), rng.random() < 0.4
         zookeeper = rng.choices((KEPT, EARLIER, LOST), (8, 10, 1))[0]
         manifest = rng.choices((KEPT, EARLIER, LOST), (4, 3, 2))[0]
-        fates = (KEPT, EARLIER, LOST, CHECKPOINTS)
+        fates = (self.fault,) * 4 if self.fault else (KEPT, EARLIER, LOST, CHECKPOINTS)
         files = rng.choices(fates, (3, 3, 3, 2), k=2) if rng.random() < 0.5 else [rng.choice(fates)] * 2
 
         def earlier(what: str) -> Backup:
@@ -322,17 +325,16 @@ class Recovery:
             self._give_up_if_missing(brokers)
 
     def _give_up_if_missing(self, brokers: list[SimBroker]) -> None:
-        """The operator runs `odradek log give-up --missing`, once the controller has heard all replicas."""
+        """The operator runs `odradek log give-up --missing`, once every broker has heard the controller's verdict."""
         managers = [each.server.context.replica_manager for each in brokers]
 
-        def is_missing() -> bool:
-            return any(without_logs(each.partitions.online(), each.metadata_cache.snapshot) for each in managers)
+        def is_missing(manager: ReplicaManager) -> bool:
+            return bool(without_logs(manager.partitions.online(), manager.metadata_cache.snapshot))
 
-        def have_logs() -> bool:
-            return all(each.log_manager.get_log(PARTITION) for each in managers)
-
-        self.cluster.runtime.run(lambda: have_logs() or is_missing(), 2_000)
-        for broker in brokers if is_missing() else ():
+        self.cluster.runtime.run(
+            lambda: all(it.log_manager.get_log(PARTITION) or is_missing(it) for it in managers), 2_000
+        )
+        for broker in brokers if any(map(is_missing, managers)) else ():
             self._ask(broker, DeleteRecordsRequest(unknown_tags=tags_of(GiveUp(is_for_missing=True))), 2)
 
     def _stop(self, brokers: list[SimBroker], is_clean: bool) -> None:

@@ -33,6 +33,12 @@ def test_a_manifest_that_has_gone_back_does_not_end_a_log_without_checkpoints():
     assert "1 of 1 seeds pass" in trace
 
 
+def test_the_operator_gives_up_the_missing_logs_of_both_replicas():
+    trace = simulate("19", "1", "--recoveries", "--trace")
+    assert "files ['lost', 'lost']" in trace
+    assert "1 of 1 seeds pass" in trace
+
+
 def test_a_seed_gives_the_same_trace():
     trace = simulate("3", "--trace")
     assert "uploaded offsets" in trace
