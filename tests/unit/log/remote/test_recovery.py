@@ -192,6 +192,41 @@ def test_what_an_untiered_log_expired_meanwhile_is_displaced_and_not_deleted(rep
     assert a.remote_values(displaced) + a.remote_values() == values(0, 0, 6)
 
 
+def with_a_doubted_start(a):
+    """The start has moved into the second segment, so the first two are kept as displaced."""
+    a.store.delete([a.place.intent_key])
+    a.zookeeper["generation"], a.overrides = 0, {"retention.bytes": "-1"}
+    a.log.offsets.maybe_increment_log_start_offset(3, "test")
+    with pytest.raises(Contradiction, match="odradek remote accept"):
+        a.lead(1).upload()
+    accept(a)
+    [displaced] = load_displaced(a.upload().store, a.place).values()
+    assert (displaced.end_offset, a.stored.log_start_offset) == (4, 3)
+    return a
+
+
+def test_a_rebuild_finds_the_first_segment_although_its_beginning_is_displaced(replica):
+    a = with_a_doubted_start(replica().lead(0).write(2, 2, 2).upload())
+    whole = a.stored
+    a.store.delete([a.place.manifest_key])
+    plan = rebuild(a)
+    assert (plan.gaps, plan.manifest.log_start_offset, plan.manifest.names) == ([], 3, whole.names)
+
+
+@pytest.mark.parametrize("start", [3, 5])
+def test_a_rebuild_takes_no_first_segment_that_a_leader_has_given_up(replica, start):
+    a = replica().lead(0).write(2, 2, 2).upload()
+    b = replica().follow(a, 3)
+    with_a_doubted_start(a)
+    b.overrides = a.overrides
+    b.lead(2, is_unclean=True).write(3).upload()
+    b.log.offsets.maybe_increment_log_start_offset(start, "test")
+    remove_segment(b.upload(), 0)
+    b.store.delete([b.place.manifest_key])
+    plan = rebuild(b)
+    assert (plan.gaps, plan.manifest.segments) == ([range(start, 6)], ())
+
+
 @pytest.mark.parametrize("kept", [0, 2, 3])
 @pytest.mark.parametrize(("epoch", "wanted"), [(2, 5 + EPOCH_MARGIN), (5, 6)])
 def test_a_leader_that_is_behind_continues_after_the_store_in_a_later_epoch(replica, kept, epoch, wanted):
