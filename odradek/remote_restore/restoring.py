@@ -15,6 +15,7 @@ from odradek.log.remote.store.layout import Place
 from odradek.log.remote.store.opening import location_of
 from odradek.platform.chance import Chance
 from odradek.remote_restore.copying import Copier
+from odradek.remote_restore.displaced import Displaced
 from odradek.remote_restore.sources import GAPS_ADVICE, Source, SourcePartition, find_topic, read_source
 from odradek.remote_restore.target import Target, check_retention, while_closed
 
@@ -38,8 +39,7 @@ class Order:
     topic: str
     cluster_id: str | None
     topic_id: str | None
-    is_displaced: bool
-    displaced_by: int | None
+    displaced: Displaced | None
     allows_gaps: bool
     configs: Mapping[str, str]
     """These override the source's."""
@@ -65,7 +65,7 @@ def restore_topic(
     """
     clock, target_id, reader = target.client.clock, target.topic_id(), Reader(store)
     found = find_topic(store, order.topic, order.cluster_id, order.topic_id, target_id)
-    source = read_source(reader, found, order.is_displaced, order.displaced_by, order.allows_gaps)
+    source = read_source(reader, found, order.displaced, order.allows_gaps)
     count = len(source.partitions)
     if not order.allows_gaps and (faulty := [it for it in source.partitions if it.faults]):
         raise CommandError(f"{faulty[0].place}: {faulty[0].faults[0]}; {GAPS_ADVICE}")

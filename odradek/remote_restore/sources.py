@@ -11,7 +11,7 @@ from odradek.client.errors import CommandError
 from odradek.log.producers.snapshot import decode_snapshot
 from odradek.log.remote.intent import Intent, command_for, intent_if_intact
 from odradek.log.remote.manifest import Manifest, Segment
-from odradek.log.remote.manifest_format import load, load_displaced
+from odradek.log.remote.manifest_format import load
 from odradek.log.remote.reader import Reader
 from odradek.log.remote.rebuilding import plan_rebuild, uploaded_after
 from odradek.log.remote.store.interface import Damaged, NotFound, Store, is_name
@@ -24,8 +24,8 @@ from odradek.log.remote.store.layout import (
     data_prefix,
     id_text,
     places,
-    writer_epoch,
 )
+from odradek.remote_restore.displaced import Displaced
 
 GAPS_ADVICE = (
     "`odradek remote verify` lists all such objects; repair the store, or add --allow-gaps to restore the rest"
@@ -115,10 +115,11 @@ def find_topic(
 
 
 def read_source(
-    reader: Reader, found: list[Place], displaced: bool, by_epoch: int | None, rebuilds: bool = False
+    reader: Reader, found: list[Place], displaced: Displaced | None = None, rebuilds: bool = False
 ) -> Source:
-    """With `displaced`, the partitions hold what an unclean election has cut. Raises CommandError and StoreError.
+    """Read a topic's manifests from the store. Raises CommandError and StoreError.
 
+    With `displaced`, the partitions hold those records instead of their history.
     With `rebuilds`, the segments take the place of a manifest that is lost, damaged or outdated.
     """
     store, first = reader.store, found[0]
@@ -139,10 +140,9 @@ def read_source(
     count = max(*counts, *(each.partition + 1 for each in (*found, *uploads)))
     chosen = current
     if displaced:
-        chosen = {each.partition: cut for each in found if (cut := _displaced(store, each, by_epoch)) is not None}
+        chosen = {each.partition: cut for each in found if (cut := displaced.find(store, each)) is not None}
         if not chosen:
-            by = "" if by_epoch is None else f" by leader epoch {by_epoch}"
-            raise CommandError(f"the store has no records of topic {found[0].topic} that were displaced{by}")
+            raise CommandError(f"the store has no records of topic {found[0].topic} that were {displaced}")
     every = (first._replace(partition=n) for n in range(count))
     partitions = [_partition(reader, each, chosen.get(each.partition), intents.get(each, Intent())) for each in every]
     for number, each in enumerate(partitions):
@@ -193,18 +193,6 @@ def _why_incomplete(store: Store, source: SourcePartition, names: list[str], int
 
 def _newest(manifests: Iterable[Manifest]) -> Manifest:
     return max(manifests, key=attrgetter("written_ms"))
-
-
-def _displaced(store: Store, place: Place, by_epoch: int | None) -> Manifest | None:
-    found = load_displaced(store, place)
-    epochs = sorted({writer_epoch(name) or 0 for name in found})
-    if by_epoch is None and len(epochs) > 1:
-        raise CommandError(
-            f"records of {place} were displaced several times; set --displaced-by to one of the leader epochs "
-            + ", ".join(map(str, epochs))
-        )
-    matching = [manifest for name, manifest in found.items() if by_epoch in (None, writer_epoch(name))]
-    return _newest(matching) if matching else None
 
 
 def _partition(reader: Reader, place: Place, manifest: Manifest | None, intent: Intent) -> SourcePartition:

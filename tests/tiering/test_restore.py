@@ -231,6 +231,12 @@ def test_displaced_records_become_a_topic_of_their_own(new, store, place, restor
     done = restore(place.topic, "--displaced", "--as", name := wire.fresh_name())
     assert done.code == 0, done.err
     assert rows(new, name, True) == history.rows(start, history.end, True)
+    save_displaced(store, place, manifest.ending_by(manifest.segments[0].end_offset), 1, SystemChance())
+    done = restore(place.topic, "--displaced", "--as", name := wire.fresh_name())
+    assert (done.code, f"--displaced-by 1 --displaced-from {start} " in done.err) == (1, True), done.err
+    done = restore(place.topic, "--displaced-from", str(start), "--as", name)
+    assert done.code == 0, done.err
+    assert rows(new, name, True) == history.rows(start, history.end, True)
 
 
 def test_the_commands_of_the_manual_after_an_unclean_election(make_cluster, tmp_path):

@@ -27,6 +27,7 @@ from odradek.log.remote.store.interface import Store
 from odradek.log.remote.store.layout import PRESENCE, Place, clusters, id_text
 from odradek.log.remote.store.opening import SETTING
 from odradek.platform.chance import SystemChance
+from odradek.remote_restore.displaced import Displaced
 from odradek.remote_restore.restoring import Order, restore_topic
 from odradek.remote_restore.sources import Source
 from odradek.remote_restore.target import TIERED, Target
@@ -204,6 +205,12 @@ def displace(force: bool, **options: Any) -> None:
     help="Like --displaced, for the election that began this leader epoch.",
 )
 @click.option(
+    "--displaced-from",
+    type=click.IntRange(0),
+    metavar="OFFSET",
+    help="Like --displaced, for the records that begin at this offset.",
+)
+@click.option(
     "--allow-gaps", is_flag=True, help="Restore what is left of missing or damaged objects, and list the lost offsets."
 )
 @click.option(
@@ -229,12 +236,12 @@ def restore(topic: str, bootstrap_server: str, **options: Any) -> None:
     settings = to_settings = store_settings(options["url"], options["store_config"])
     if has_own_store := bool(options["to_store"] or options["to_store_config"]):
         to_settings = target_settings(options["to_store"], options["to_store_config"], options["store_config"])
+    displaced = Displaced(options["displaced_by"], options["displaced_from"])
     order = Order(
         topic=topic,
         cluster_id=options["cluster_id"],
         topic_id=options["topic_id"],
-        is_displaced=options["displaced"] or options["displaced_by"] is not None,
-        displaced_by=options["displaced_by"],
+        displaced=displaced if options["displaced"] or displaced != Displaced() else None,
         allows_gaps=options["allow_gaps"],
         configs=given,
         replication_factor=options["replication_factor"] or BROKER_DEFAULT,
@@ -245,7 +252,7 @@ def restore(topic: str, bootstrap_server: str, **options: Any) -> None:
     with opened(settings) as store, opened(to_settings) as to_store, cluster(bootstrap_server) as client:
         target = Target(client, options["new_name"] or topic, options["timeout"] * 1000)
         source, first_offsets = restore_topic(order, store, to_store, target, SystemChance(), ByteProgress, warn)
-    _report(source, first_offsets, order.is_displaced)
+    _report(source, first_offsets, order.displaced is not None)
     if order.is_dry_run:
         note("Nothing was changed.")
     else:

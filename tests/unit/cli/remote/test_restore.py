@@ -1,6 +1,7 @@
 """The parts of `odradek remote restore` that need no broker. tests/tiering/test_restore.py has the rest."""
 
 from contextlib import nullcontext
+from dataclasses import replace
 from unittest.mock import Mock, create_autospec
 
 import pytest
@@ -11,6 +12,7 @@ from odradek.cli.terminal.progress import ByteProgress
 from odradek.client.errors import CommandError
 from odradek.log.records.record import iter_records
 from odradek.log.remote.batches import NO_PRODUCERS, batches_in
+from odradek.log.remote.intent import Contradiction, accept_settings, load_intent
 from odradek.log.remote.manifest import UNCLAIMED
 from odradek.log.remote.manifest_format import load, save_displaced
 from odradek.log.remote.reader import Reader
@@ -18,6 +20,7 @@ from odradek.log.remote.store.interface import StoreError
 from odradek.log.remote.store.layout import Place, id_text, part_file
 from odradek.platform.chance import SystemChance
 from odradek.remote_restore.copying import Copier
+from odradek.remote_restore.displaced import Displaced
 from odradek.remote_restore.restoring import check_store
 from odradek.remote_restore.sources import find_topic, read_source
 from odradek.remote_restore.target import Target, check_retention
@@ -30,8 +33,8 @@ from tests.unit.log.remote.replicas import Replica, values
 TO = Place("new-cluster", "t", b"n" * 16, 0)
 
 
-def source_of(store, displaced=False, by_epoch=None):
-    return read_source(Reader(store), find_topic(store, "t", None, None, TO.topic_id), displaced, by_epoch)
+def source_of(store, displaced=None):
+    return read_source(Reader(store), find_topic(store, "t", None, None, TO.topic_id), displaced)
 
 
 def copy(store, to_store):
@@ -144,13 +147,23 @@ def test_displaced_records_are_chosen_by_the_election():
     store = MemoryStore()
     manifest = History().grow(0, 28).upload(store)
     with pytest.raises(CommandError, match="no records of topic t that were displaced"):
-        source_of(store, True)
+        source_of(store, Displaced())
     starts = {3: manifest.segments[2].base_offset, 5: manifest.segments[1].base_offset}
     for epoch, start in starts.items():
         save_displaced(store, PLACE, manifest.starting_at(start), epoch, SystemChance())
-    with pytest.raises(CommandError, match="one of the leader epochs 3, 5"):
-        source_of(store, True)
-    assert {epoch: source_of(store, True, epoch).partitions[0].manifest.log_start_offset for epoch in starts} == starts
+    with pytest.raises(CommandError, match=r"add one of: --displaced-by 3 .*; --displaced-by 5 "):
+        source_of(store, Displaced())
+    chosen = {epoch: source_of(store, Displaced(epoch)).partitions[0].manifest for epoch in starts}
+    assert {epoch: each.log_start_offset for epoch, each in chosen.items()} == starts
+
+
+def test_of_a_range_that_a_leader_has_listed_twice_the_later_list_counts():
+    store = MemoryStore()
+    manifest = History().grow(0, 28).upload(store)
+    for written_ms, last in ((2, 2), (1, 1)):
+        listed = replace(manifest.ending_by(manifest.segments[last].end_offset), written_ms=written_ms)
+        save_displaced(store, PLACE, listed, 3, SystemChance())
+    assert source_of(store, Displaced()).partitions[0].manifest.segments == manifest.segments[:3]
 
 
 def test_retention_may_expire_records_only_if_the_command_sets_it():
@@ -262,7 +275,31 @@ def test_an_earlier_manifest_is_incomplete_also_if_it_is_longer_than_the_history
     earlier = a.store.objects[a.place.manifest_key]
     Replica(tmp_path / "b", a.store).follow(a, 2).lead(1, is_unclean=True).write(2).upload()
     a.store.objects[a.place.manifest_key] = earlier
-    (partition,) = read_source(Reader(a.store), [a.place], False, None).partitions
+    (partition,) = read_source(Reader(a.store), [a.place]).partitions
     assert "the manifest is older than intents/" in "".join(partition.faults)
-    (partition,) = read_source(Reader(a.store), [a.place], False, None, rebuilds=True).partitions
+    (partition,) = read_source(Reader(a.store), [a.place], rebuilds=True).partitions
     assert (a.remote_values(partition.manifest), partition.gaps) == (values(0, 0, 2) + values(1, 2, 4), [])
+
+
+def test_a_leader_that_displaces_a_beginning_and_an_end_leaves_both_to_choose_from(tmp_path):
+    a = Replica(tmp_path / "a", MemoryStore()).lead(0).write(2, 2, 2).upload()
+    b = Replica(tmp_path / "b", a.store).follow(a, 4)
+    a.store.delete([a.place.intent_key])
+    b.zookeeper["generation"], b.overrides = 0, {"retention.bytes": "-1"}
+    b.log.offsets.maybe_increment_log_start_offset(2, "test")
+    with pytest.raises(Contradiction, match="odradek remote accept"):
+        b.lead(1, is_unclean=True).upload()
+    accept_settings(a.store, a.place, load_intent(a.store, a.place))
+    b.upload()
+
+    def restored(**choice):
+        (partition,) = read_source(Reader(a.store), [a.place], Displaced(**choice)).partitions
+        return a.remote_values(partition.manifest)
+
+    choices = r"-by 1 --displaced-from 0 \(offsets 0 to 1\); --displaced-by 1 --displaced-from 4 \(offsets 4 to 5\)"
+    for choice in ({}, {"by_epoch": 1}):
+        with pytest.raises(CommandError, match=choices):
+            restored(**choice)
+    assert (restored(from_offset=0), restored(by_epoch=1, from_offset=4)) == (values(0, 0, 2), values(0, 4, 6))
+    with pytest.raises(CommandError, match="no records .* that were displaced by leader epoch 1 from offset 3"):
+        restored(by_epoch=1, from_offset=3)

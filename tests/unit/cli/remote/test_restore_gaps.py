@@ -223,8 +223,8 @@ def test_the_segments_take_the_place_of_a_manifest(seed, fault, lost):
     if lost is not None:
         store.delete(list(store.keys(PLACE.key(manifest.segments[lost].name))))
     before, found = dict(store.objects), find_topic(store, "t", None, None, None)
-    assert "odradek remote rebuild t" in read_source(Reader(store), found, False, None).partitions[0].faults[0]
-    source = read_source(Reader(store), found, False, None, rebuilds=True)
+    assert "odradek remote rebuild t" in read_source(Reader(store), found).partitions[0].faults[0]
+    source = read_source(Reader(store), found, rebuilds=True)
     result = copier(store, to_store).copy(source.partitions[0], TO)
     offsets = [] if lost is None else [*range(*manifest.segments[lost][1:3])]
     if lost == 4:
@@ -257,7 +257,7 @@ def test_a_restore_of_a_copy_lists_its_gaps_until_they_expire(file):
     gaps = restore(store, to_store).merged_gaps
 
     def of_copy():
-        return read_source(Reader(to_store), [TO], False, None).partitions[0]
+        return read_source(Reader(to_store), [TO]).partitions[0]
 
     assert gaps
     assert (of_copy().merged_gaps, bool(of_copy().faults)) == (gaps, True)
