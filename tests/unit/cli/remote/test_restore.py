@@ -301,5 +301,5 @@ def test_a_leader_that_displaces_a_beginning_and_an_end_leaves_both_to_choose_fr
         with pytest.raises(CommandError, match=choices):
             restored(**choice)
     assert (restored(from_offset=0), restored(by_epoch=1, from_offset=4)) == (values(0, 0, 2), values(0, 4, 6))
-    with pytest.raises(CommandError, match="no records .* that were displaced by leader epoch 1 from offset 3"):
+    with pytest.raises(CommandError, match=r"no records .* that were displaced by leader epoch 1 from offset 3"):
         restored(by_epoch=1, from_offset=3)
