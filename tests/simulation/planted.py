@@ -25,6 +25,8 @@ class MutantSurvived(AssertionError):
 class Mutant:
     plant: Plant
     invariant: Invariant
+    caught_by: Any = None
+    """What its simulation plays to show the bug, unless the usual drawn faults do."""
 
     def find(self, simulate: Callable[[int], object], seeds: Iterable[int]) -> tuple[int, InvariantBroken]:
         """The first seed that violates the invariant; one that violates another first does not count.
@@ -52,9 +54,9 @@ class Mutant:
 class Mutations(dict[str, Mutant]):
     """By the name of the function that plants the bug; `add(invariant)` decorates such a function."""
 
-    def add(self, invariant: Invariant) -> Callable[[Plant], Plant]:
+    def add(self, invariant: Invariant, caught_by: Any = None) -> Callable[[Plant], Plant]:
         def register(plant: Plant) -> Plant:
-            self[plant.__name__] = Mutant(plant, invariant)
+            self[plant.__name__] = Mutant(plant, invariant, caught_by)
             return plant
 
         return register

@@ -122,20 +122,23 @@ def run_seeds(options: argparse.Namespace, run: Callable[[int], Outcome]) -> int
     return 1 if failed else 0
 
 
-def find_mutants(module: str, mutations: Mutations, run: Callable[[str, int], Outcome]) -> int:
-    """The command that looks for the seed which catches each named mutant. Returns how many survive."""
+def find_mutants(module: str, mutations: Mutations, run: Callable[..., Outcome]) -> int:
+    """The command that looks for the seed which catches each named mutant. Returns how many survive.
+
+    `run` takes the seed, and then what catches the mutant, if the mutant names that.
+    """
     parser = argparse.ArgumentParser(prog=f"python -m {module}")
     parser.add_argument("names", nargs="*")
     parser.add_argument("--seeds", type=int, default=100)
     options, missed = parser.parse_args(), 0
 
-    def simulate(name: str, seed: int) -> None:
-        if (error := run(name, seed).error) is not None:
+    def simulate(caught_by: object, seed: int) -> None:
+        if (error := (run(seed, caught_by) if caught_by else run(seed)).error) is not None:
             raise error
 
     for name in options.names or mutations:
         try:
-            seed, violation = mutations[name].find(partial(simulate, name), range(options.seeds))
+            seed, violation = mutations[name].find(partial(simulate, mutations[name].caught_by), range(options.seeds))
             print(f"{name}: seed {seed}: {violation}", flush=True)
         except MutantSurvived as survived:
             missed += 1

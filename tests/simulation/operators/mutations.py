@@ -17,8 +17,6 @@ from tests.simulation.tiered.run import import_tiering
 
 MUTATIONS = Mutations()
 mutation = MUTATIONS.add
-STORIES = {"a_silent_replica_is_awaited_for_ever": "cut_off_follower"}
-"""The only story that can show a mutant, if drawn stories reach it too rarely."""
 
 
 @mutation(Invariant.NO_FALSE_ALARM)
@@ -66,7 +64,7 @@ def a_lone_member_waits_for_a_second_candidate(patch: Patch) -> None:
     patch.setattr(Ballot, "_left_for_others", lambda self: None)
 
 
-@mutation(Invariant.NO_NEEDLESS_WAIT)
+@mutation(Invariant.NO_NEEDLESS_WAIT, "cut_off_follower")
 def a_silent_replica_is_awaited_for_ever(patch: Patch) -> None:
     patch.setattr(Ballot, "_wait_for_reports", lambda self: Verdict(awaited=self.silent) if self.silent else None)
 
@@ -75,4 +73,4 @@ if __name__ == "__main__":
     fix_hashes(__spec__.name)
     import_tiering()
     freeze_modules()
-    raise SystemExit(find_mutants(__spec__.name, MUTATIONS, lambda name, seed: run(seed, STORIES.get(name))))
+    raise SystemExit(find_mutants(__spec__.name, MUTATIONS, run))

@@ -38,4 +38,4 @@ if __name__ == "__main__":
     fix_hashes(__spec__.name)
     import_tiering()
     freeze_modules()
-    raise SystemExit(find_mutants(__spec__.name, MUTATIONS, lambda name, seed: run(seed)))
+    raise SystemExit(find_mutants(__spec__.name, MUTATIONS, run))

@@ -14,16 +14,10 @@ from tests.simulation.power.run import run
 from tests.simulation.seeds import find_mutants, fix_hashes
 
 MUTATIONS = Mutations()
-CAUGHT_BY = {}
-"""The steps that catch each mutant."""
 
 
 def mutation(invariant, *script):
-    def add(plant):
-        CAUGHT_BY[plant.__name__] = script
-        return MUTATIONS.add(invariant)(plant)
-
-    return add
+    return MUTATIONS.add(invariant, script)
 
 
 def skip(patch, owner, name, *, within):
@@ -113,4 +107,4 @@ def a_clean_stop_syncs_no_names(patch):
 
 if __name__ == "__main__":
     fix_hashes(__spec__.name)
-    raise SystemExit(find_mutants(__spec__.name, MUTATIONS, lambda name, seed: run(seed, CAUGHT_BY[name])))
+    raise SystemExit(find_mutants(__spec__.name, MUTATIONS, run))

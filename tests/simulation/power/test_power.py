@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from tests.simulation.commands import simulate
-from tests.simulation.power.mutations import CAUGHT_BY, MUTATIONS
+from tests.simulation.power.mutations import MUTATIONS
 from tests.simulation.power.run import run
 from tests.simulation.real.test_real_brokers import simulate as simulate_brokers
 
@@ -29,7 +29,7 @@ def test_many_seeds_pass_and_reach_every_step():
 @pytest.mark.long
 @pytest.mark.parametrize("name", MUTATIONS)
 def test_the_mutant_is_caught(name):
-    _, violation = MUTATIONS[name].find(partial(play, CAUGHT_BY[name]), range(20))
+    _, violation = MUTATIONS[name].find(partial(play, MUTATIONS[name].caught_by), range(20))
     assert violation.invariant is MUTATIONS[name].invariant
 
 

@@ -28,19 +28,11 @@ from odradek.controller.zk.znodes.payloads import PartitionState
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
 from odradek.network.protocol.errors import ErrorCode
 from tests.simulation.invariants import Invariant
-from tests.simulation.planted import Mutant
+from tests.simulation.planted import Mutations
 from tests.simulation.real import failovers
 
-MUTATIONS = {}
-"""By name, each mutant and its script."""
-
-
-def mutation(invariant, caught_by):
-    def add(plant):
-        MUTATIONS[plant.__name__] = Mutant(plant, invariant), caught_by
-        return plant
-
-    return add
+MUTATIONS = Mutations()
+mutation = MUTATIONS.add
 
 
 def _led_by(state, leader, isr):

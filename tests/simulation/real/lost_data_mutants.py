@@ -51,15 +51,7 @@ from tests.simulation.real.lost_data import (
 )
 
 MUTATIONS = Mutations()
-CAUGHT_BY = {}
-
-
-def mutation(invariant, caught_by):
-    def add(plant):
-        CAUGHT_BY[plant.__name__] = caught_by.__name__
-        return MUTATIONS.add(invariant)(plant)
-
-    return add
+mutation = MUTATIONS.add
 
 
 @mutation(Invariant.CLEAN_ELECTION, the_last_in_sync_replica_returns_with_half_its_log)

@@ -25,18 +25,12 @@ from tests.simulation.planted import Mutations
 from tests.simulation.real import compaction, drawn_damage, ledger, repairs
 
 MUTATIONS = Mutations()
-CAUGHT_BY = {}
-"""By mutant: what plays a seed in a directory, and the seeds."""
 
 
 def mutation(invariant, script=None):
-    def add(plant):
-        CAUGHT_BY[plant.__name__] = (
-            (partial(ledger.play, script.__name__), [0]) if script else (drawn_damage.play, range(20))
-        )
-        return MUTATIONS.add(invariant)(plant)
-
-    return add
+    """A mutant is caught by what plays a seed in a directory, and the seeds."""
+    caught_by = (partial(ledger.play, script.__name__), [0]) if script else (drawn_damage.play, range(20))
+    return MUTATIONS.add(invariant, caught_by)
 
 
 @mutation(Invariant.NO_SECOND_COPY, compaction.compaction_waits_for_an_absent_replica)

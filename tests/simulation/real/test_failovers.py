@@ -16,6 +16,6 @@ def test_script(name, tmp_path):
 @pytest.mark.parametrize("name", MUTATIONS)
 def test_the_mutant_is_caught(name, tmp_path):
     import_handlers()  # one that is imported later would keep what is planted
-    mutant, script = MUTATIONS[name]
-    _, violation = mutant.find(lambda seed: play_script(script, seed, tmp_path), [0])
+    mutant = MUTATIONS[name]
+    _, violation = mutant.find(lambda seed: play_script(mutant.caught_by, seed, tmp_path), [0])
     assert violation.invariant is mutant.invariant

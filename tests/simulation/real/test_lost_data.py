@@ -6,7 +6,7 @@ from odradek.broker.api import import_handlers
 from tests import sized
 from tests.simulation.real import deletions, elections, leftovers, power_cuts, quick_restarts  # noqa: F401  # scripts
 from tests.simulation.real.lost_data import SCRIPTS, play
-from tests.simulation.real.lost_data_mutants import CAUGHT_BY, MUTATIONS
+from tests.simulation.real.lost_data_mutants import MUTATIONS
 from tests.simulation.real.test_real_brokers import acknowledged, simulate
 from tests.simulation.restores import scripts  # noqa: F401
 
@@ -19,7 +19,7 @@ def test_script(name, tmp_path):
 @pytest.mark.parametrize("name", MUTATIONS)
 def test_the_mutant_is_caught(name, tmp_path):
     import_handlers()  # one that is imported later would keep what is planted
-    _, violation = MUTATIONS[name].find(lambda seed: play(CAUGHT_BY[name], seed, tmp_path), [0])
+    _, violation = MUTATIONS[name].find(lambda seed: play(MUTATIONS[name].caught_by.__name__, seed, tmp_path), [0])
     assert violation.invariant is MUTATIONS[name].invariant
 
 

@@ -9,7 +9,7 @@ from odradek.broker.api import import_handlers
 from tests import sized
 from tests.simulation.real import drawn_damage
 from tests.simulation.real.ledger import EVENTS, SCRIPTS, TABLE, ledger, play
-from tests.simulation.real.repair_mutants import CAUGHT_BY, MUTATIONS
+from tests.simulation.real.repair_mutants import MUTATIONS
 from tests.simulation.real.repairs import crash_in_a_repair
 
 LONG = [pytest.mark.system, pytest.mark.long]
@@ -47,6 +47,6 @@ def test_a_repair_survives_a_crash_at_each_call_to_the_disk(tp, tmp_path):
 @pytest.mark.parametrize("name", [pytest.param(name, marks=LONG) for name in MUTATIONS])
 def test_the_mutant_is_caught(name, tmp_path):
     import_handlers()  # one that is imported later would keep what is planted
-    simulate, seeds = CAUGHT_BY[name]
+    simulate, seeds = MUTATIONS[name].caught_by
     _, violation = MUTATIONS[name].find(lambda seed: simulate(seed, Path(mkdtemp(dir=tmp_path))), seeds)
     assert violation.invariant is MUTATIONS[name].invariant

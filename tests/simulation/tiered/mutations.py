@@ -27,19 +27,12 @@ from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations, Patch
 from tests.simulation.real.run import freeze_modules
 from tests.simulation.real.runtime import runtime
-from tests.simulation.seeds import Outcome, find_mutants, fix_hashes
+from tests.simulation.seeds import find_mutants, fix_hashes
 from tests.simulation.tiered import store as simulated_store
 from tests.simulation.tiered.recoveries import CHECKPOINTS, Recovery
 from tests.simulation.tiered.run import Run, import_tiering, run
 
 MUTATIONS = Mutations()
-RECOVERIES: set[str] = set()
-"""Tried on the seeds of `--recoveries`."""
-FAULTS = {
-    "a_sweep_takes_the_objects_of_later_leaders": "isolate",
-    "a_log_start_that_is_not_recorded_deletes": CHECKPOINTS,
-}
-"""The only kind of fault for a mutant that drawn kinds show too rarely."""
 
 
 def _is_broker() -> bool:
@@ -97,7 +90,7 @@ def a_deposed_leader_claims_the_manifest_again(patch: Patch) -> None:
     patch.setattr(takeover, "require_later_epoch", lambda *_: None)
 
 
-@MUTATIONS.add(Invariant.MANIFEST_OBJECTS)
+@MUTATIONS.add(Invariant.MANIFEST_OBJECTS, partial(Run, fault="isolate"))
 def a_sweep_takes_the_objects_of_later_leaders(patch: Patch) -> None:
     """The deposed leaders here cannot reach ZooKeeper, and would delete nothing for that reason alone."""
     patch.setattr(task.SettingsCheck, "may_delete", lambda self, config: True)
@@ -204,12 +197,9 @@ def deleted_topics_stay_in_the_store(patch: Patch) -> None:
     patch.setattr(deleted_topics, "delete_keys", lambda store, keys: ())
 
 
-def of_recoveries(invariant: Invariant):
-    def register(plant):
-        RECOVERIES.add(plant.__name__)
-        return MUTATIONS.add(invariant)(plant)
-
-    return register
+def of_recoveries(invariant: Invariant, fate: str | None = None):
+    """A mutant that is tried on the seeds of `--recoveries`."""
+    return MUTATIONS.add(invariant, partial(Recovery, fate=fate))
 
 
 @of_recoveries(Invariant.DURABILITY)
@@ -239,7 +229,7 @@ def a_log_start_from_doubted_settings_deletes(patch: Patch) -> None:
     patch.setattr(task, "replace", lambda it, doubted_below=0, **changes: replace(it, **changes))
 
 
-@of_recoveries(Invariant.UPLOADS_SURVIVE)
+@of_recoveries(Invariant.UPLOADS_SURVIVE, CHECKPOINTS)
 def a_log_start_that_is_not_recorded_deletes(patch: Patch) -> None:
     patch.setattr(PartitionLog, "recorded_start", PartitionLog.log_start_offset)
 
@@ -312,12 +302,8 @@ def a_rebuild_keeps_only_what_the_old_manifest_lists(patch: Patch) -> None:
     patch.setattr(rebuilding, "describe", lambda *_: None)
 
 
-def simulate(name: str, seed: int) -> Outcome:
-    return run(seed, partial(Recovery if name in RECOVERIES else Run, fault=FAULTS.get(name)))
-
-
 if __name__ == "__main__":
     fix_hashes(__spec__.name)
     import_tiering()
     freeze_modules()
-    raise SystemExit(find_mutants(__spec__.name, MUTATIONS, simulate))
+    raise SystemExit(find_mutants(__spec__.name, MUTATIONS, run))

@@ -77,9 +77,9 @@ class Backup(NamedTuple):
 class Recovery:
     """One partition on one or two brokers. Its clients wait for each response, so the story is a straight line."""
 
-    def __init__(self, seed: int, directory: Path, fault: str | None = None) -> None:
-        """`fault` is the fate of all replicas' files. Otherwise it is drawn."""
-        self.fault = fault
+    def __init__(self, seed: int, directory: Path, fate: str | None = None) -> None:
+        """`fate` is what becomes of all replicas' files. Otherwise it is drawn."""
+        self.fate = fate
         self.rng = rng = Random(f"{seed} recovery")
         config = CONFIG | {"odradek.remote.delete.delay.ms": "0", "log.segment.bytes": "900"}
         self.cluster = cluster = Cluster(seed, directory, rng.choice((1, 1, 2)), config)
@@ -197,8 +197,10 @@ class Recovery:
         common, is_together = rng.choice(self.backups), rng.random() < 0.4
         zookeeper = rng.choices((KEPT, EARLIER, LOST), (8, 10, 1))[0]
         manifest = rng.choices((KEPT, EARLIER, LOST), (4, 3, 2))[0]
-        fates = (self.fault,) * 4 if self.fault else (KEPT, EARLIER, LOST, CHECKPOINTS)
+        fates = (KEPT, EARLIER, LOST, CHECKPOINTS)
         files = rng.choices(fates, (3, 3, 3, 2), k=2) if rng.random() < 0.5 else [rng.choice(fates)] * 2
+        if self.fate:
+            files = [self.fate] * 2
 
         def earlier(what: str) -> Backup:
             backup = common if is_together else rng.choice(self.backups)
