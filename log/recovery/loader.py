@@ -186,7 +186,7 @@ class _Loader:
         self.cuts = LoadingCuts(directory, config, env, self.segments, epochs, self.producers, options.recovery_point)
         self.checks = LoadChecks(directory, config, env, self.segments, epochs)
         self.rebuilt_segment = False
-        self.is_shortened = self.has_link = self.has_swapped = False
+        self.is_shortened = self.has_link = self.has_swapped = self.has_later_files = False
         self.stored_start, self.start_epoch = read_recorded_start(directory)
         self._vouched_start = 0 if env.records_starts else options.log_start_offset
         self.gap_offset: int | None = None
@@ -335,6 +335,7 @@ class _Loader:
         options = self.options
         start = max(options.log_start_offset, self.stored_start)
         bases = segment_bases(names) if self.deleting else self.checks.replace_lost_segments(names, start)
+        self.has_later_files |= not bases and any(map(offset_of, names))
         for name in sorted(names):
             if name.endswith(INDEX_SUFFIXES) and offset_of(name) not in bases:
                 logger.warning("%s: removing %s, which has no log file", self.tp, name)
@@ -404,8 +405,7 @@ class _Loader:
         """
         link = read_link(self.directory) or JournalLink(0)
         offsets = self.options.recovery_point, self.options.log_start_offset, self.stored_start, link.synced_offset
-        later = self.producers.latest_snapshot_offset, self.epochs.next_start(0)
-        return any((*offsets, *later, link.term))
+        return any((*offsets, link.term, self.epochs.next_start(0), self.has_later_files))
 
     def _check_clean_end(self) -> None:
         """Treat the stop as unclean if the log ends below its recovery point.

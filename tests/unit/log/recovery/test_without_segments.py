@@ -25,7 +25,7 @@ def test_a_log_without_records_may_lose_its_files_with_the_power(tmp_path, lost,
     assert not harness.open(clean=clean).losses.is_shortened
 
 
-@pytest.mark.parametrize("sign", ["recovery_point", "log_start_offset", "link", "snapshot", "epoch"])
+@pytest.mark.parametrize("sign", ["recovery_point", "log_start_offset", "link", "snapshot", "epoch", "index"])
 def test_any_sign_of_a_record_makes_it_a_loss(tmp_path, sign):
     harness = Harness(tmp_path)
     log = harness.open()
@@ -34,6 +34,8 @@ def test_any_sign_of_a_record_makes_it_a_loss(tmp_path, sign):
         log.leader_epoch_cache.assign(9, 2, has_batch=False)
     harness.stop(log)
     remove(harness.partition_dir, "*.log", "*index", *([] if sign == "snapshot" else ["*.snapshot"]))
+    if sign == "index":
+        (harness.partition_dir / f"{2:020d}.index").touch()
     if sign == "link":
         write_link(str(harness.partition_dir), JournalLink(2))
     checkpoints = {sign: 2} if sign in ("recovery_point", "log_start_offset") else {}
