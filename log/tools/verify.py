@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import StrEnum
 from itertools import pairwise, zip_longest
@@ -129,6 +130,8 @@ class Verifier:
     def verify(self, path: str | os.PathLike[str]) -> Iterator[Finding]:
         """The findings about a log directory or a partition directory. Raises OSError."""
         path = Path(path)
+        if path.name in ("", ".."):  # the checkpoints know a partition by its directory's name
+            path = path.resolve()
         ends: dict[str, int] = {}
         directories = partition_directories(path)
         for found in find_unreplayed(directories):
@@ -310,18 +313,35 @@ def _checkpoint(path: Path, clean: bool, ends: dict[str, int], *, has_all: bool)
     try:
         entries = OffsetCheckpoint(path).read()
     except LogError as error:
-        yield Finding(Severity.ERROR, str(path), str(error))
+        if has_all:
+            yield Finding(Severity.ERROR, str(path), str(error))
+        else:  # it is not one of the files that the user has asked about
+            yield Finding(Severity.WARNING, str(path), f"{error}; the log's end is not checked")
         return
     is_exact = clean and path.name == RECOVERY_POINT_CHECKPOINT
+    renamed = _renamed_in(path.parent) if has_all and is_exact else set()
     for tp, offset in entries.items():
         end = ends.get(str(tp))
         if end is None and has_all:
-            is_lost = is_exact and offset > 0 and not any(path.parent.glob(f"{tp}.*"))  # not just renamed
-            text = f"lists {tp}, which is not in this log directory"
-            yield Finding(Severity.ERROR if is_lost else Severity.NOTE, str(path), text)
+            text = f"lists {tp}, which has no segments in this log directory"
+            if is_exact and offset > 0 and str(tp) not in renamed:
+                yield Finding(Severity.ERROR, str(path), f"{text}; unless you have moved them out, they are lost")
+            else:
+                yield Finding(Severity.NOTE, str(path), text)
         elif end is not None and offset > end:
             text = f"has offset {offset} for {tp}, whose log ends at {end}"
             yield Finding(Severity.ERROR if is_exact else Severity.WARNING, str(path), text)
+
+
+def _renamed_in(log_directory: Path) -> set[str]:
+    """The partitions that have a directory which is being moved or deleted, or is set aside."""
+    found = set()
+    for name in os.listdir(log_directory):
+        with suppress(LogError):
+            tp, kind = parse_dir_name(name)
+            if kind is not DirectoryKind.CURRENT:
+                found.add(str(tp))
+    return found
 
 
 def _lost_segments(directory: Path, bases: list[int]) -> Iterator[Finding]:

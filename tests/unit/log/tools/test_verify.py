@@ -143,6 +143,21 @@ def test_a_lost_last_segment_is_an_error_after_a_clean_stop(stopped: Path, verif
 def test_a_lost_partition_is_an_error_after_a_clean_stop(stopped: Path) -> None:
     (stopped / "golden-0").rename(stopped / f"golden-0.{'a' * 32}-future")
     assert _errors(stopped) == []
-    shutil.rmtree(stopped / f"golden-0.{'a' * 32}-future")
+    (stopped / f"golden-0.{'a' * 32}-future").rename(stopped / "golden-0.dlq-0")  # of another topic
     (error,) = _errors(stopped)
-    assert "lists golden-0, which is not in this log directory" in error
+    assert "lists golden-0, which has no segments in this log directory" in error
+
+
+def test_the_working_directory_is_compared_with_its_checkpoint(stopped: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(stopped / "golden-0")
+    for path in Path().glob(f"{max(Path().glob('*.log')).stem}.*"):
+        path.unlink()
+    (error,) = _errors(Path())
+    assert "for golden-0, whose log ends at" in error
+
+
+def test_a_partition_is_sound_although_the_checkpoint_beside_it_cannot_be_read(stopped: Path) -> None:
+    (stopped / "recovery-point-offset-checkpoint").write_text("damaged")
+    (finding,) = (each for each in Verifier().verify(stopped / "golden-0") if each.path.endswith("offset-checkpoint"))
+    assert (finding.severity, "the log's end is not checked" in finding.message) == (Severity.WARNING, True)
+    assert len(_errors(stopped)) == 1
