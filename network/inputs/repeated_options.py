@@ -11,8 +11,8 @@ import click
 
 _SELECTING = """
     add-config-file broker broker-list broker-logger brokers client client-id client-metrics cluster-id displaced-by
-    exclude file filter from-file group groups id-columns include ip machine mechanism offset-json-file operation
-    partition partitions path-to-json pattern permission principal subject subjects topic topic-id topic-list
+    displaced-from exclude file filter from-file group groups id-columns include ip machine mechanism offset-json-file
+    operation partition partitions path-to-json pattern permission principal subject subjects topic topic-id topic-list
     topic-partitions topics topics-to-move-json-file transactional-id user users where
 """
 SELECTING = frozenset(f"--{name}" for name in _SELECTING.split())
