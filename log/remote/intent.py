@@ -79,6 +79,8 @@ class Intent:
     is_accepted: bool = False
     doubted_below: int = 0
     """Doubted settings may have moved a replica's log start offset up to here."""
+    partly_displaced: tuple[str, ...] = ()
+    """The lists of displaced segments whose last one stays in the manifest, because the start has moved into it."""
     holes: tuple[Hole, ...] = ()
 
     def after(self, manifest: Manifest) -> Intent:
@@ -162,8 +164,14 @@ def load_intent(store: Store, place: Place) -> Recorded:
     intent = Intent(**known)
     if intent.divergence is not None:
         intent = replace(intent, divergence=Divergence._make(intent.divergence))
-    uploads, doomed, holes = tuple(intent.uploads), tuple(intent.doomed), tuple(map(Hole._make, intent.holes))
-    return Recorded(replace(intent, uploads=uploads, doomed=doomed, holes=holes), stored.version)
+    intent = replace(
+        intent,
+        uploads=tuple(intent.uploads),
+        doomed=tuple(intent.doomed),
+        partly_displaced=tuple(intent.partly_displaced),
+        holes=tuple(map(Hole._make, intent.holes)),
+    )
+    return Recorded(intent, stored.version)
 
 
 def intent_if_intact(store: Store, place: Place) -> Intent:

@@ -61,10 +61,9 @@ def save(store: Store, place: Place, manifest: Manifest, version: str | None, ch
     return Loaded(manifest, store.replace(place.manifest_key, data, version))
 
 
-def save_displaced(store: Store, place: Place, manifest: Manifest, leader_epoch: int, chance: Chance) -> None:
-    """Keep a manifest of the segments that the leader of `leader_epoch` is about to drop."""
-    key = place.key(new_name(DISPLACED, leader_epoch, chance), LIST_FILE)
-    store.put(key, _encode_manifest(replace(manifest, pages=()), place))
+def save_displaced(store: Store, place: Place, name: str, manifest: Manifest) -> None:
+    """Keep a manifest of the segments that a leader is about to drop, under a new name with the label `DISPLACED`."""
+    store.put(place.key(name, LIST_FILE), _encode_manifest(replace(manifest, pages=()), place))
 
 
 def load_displaced(store: Store, place: Place, names: list[str] | None = None) -> dict[str, Manifest]:

@@ -146,7 +146,10 @@ def plan_rebuild(store: Store, place: Place, now_ms: int) -> Rebuild:
     except Damaged:
         before, version = None, store.get(place.manifest_key).version
     intent, old = recorded.intent, before or Manifest()
-    displaced = [_dropped(each, intent) for each in load_displaced(store, place, names).values()]
+    displaced = [
+        each.ending_by(each.end_offset - 1) if name in intent.partly_displaced else each
+        for name, each in load_displaced(store, place, names).items()
+    ]
     is_outdated = before is None or intent.is_ahead_of(before)
     usable = unexplained(names, displaced, intent)
     if is_outdated or uploaded_after(store, place, names, old, intent):
@@ -178,16 +181,6 @@ def plan_rebuild(store: Store, place: Place, now_ms: int) -> Rebuild:
     if intent.lacks_uploads_of(manifest):  # then it may lack later settings too
         recorded = recorded._replace(intent=intent.doubting())
     return Rebuild(place, before, manifest, gaps, is_needed, version, recorded)
-
-
-def _dropped(displaced: Manifest, intent: Intent) -> Manifest:
-    """The displaced segments that are no longer in the partition's history.
-
-    If doubted settings have moved the start into a segment, that one is both displaced and served.
-    """
-    is_below_start = displaced.log_start_offset < min(intent.log_start_offset, intent.doubted_below)
-    may_be_given_up = displaced.end_offset <= intent.given_up_below
-    return displaced.ending_by(intent.log_start_offset) if is_below_start and not may_be_given_up else displaced
 
 
 class _Chain:

@@ -4,6 +4,7 @@ import pytest
 
 from odradek.client.errors import CommandError
 from odradek.log.remote.manifest_format import save_displaced
+from odradek.log.remote.store.layout import DISPLACED, new_name
 from odradek.log.remote.store.opening import open_store
 from odradek.network.protocol.errors import ErrorCode
 from odradek.platform.chance import SystemChance
@@ -227,11 +228,13 @@ def test_displaced_records_become_a_topic_of_their_own(new, store, place, restor
     history = History().grow(2, 28)
     manifest = history.upload(store, place, configs=KEEP)
     start = manifest.segments[2].base_offset
-    save_displaced(store, place, manifest.starting_at(start), 1, SystemChance())
+    save_displaced(store, place, new_name(DISPLACED, 1, SystemChance()), manifest.starting_at(start))
     done = restore(place.topic, "--displaced", "--as", name := wire.fresh_name())
     assert done.code == 0, done.err
     assert rows(new, name, True) == history.rows(start, history.end, True)
-    save_displaced(store, place, manifest.ending_by(manifest.segments[0].end_offset), 1, SystemChance())
+    save_displaced(
+        store, place, new_name(DISPLACED, 1, SystemChance()), manifest.ending_by(manifest.segments[0].end_offset)
+    )
     done = restore(place.topic, "--displaced", "--as", name := wire.fresh_name())
     assert (done.code, f"--displaced-by 1 --displaced-from {start} " in done.err) == (1, True), done.err
     done = restore(place.topic, "--displaced-from", str(start), "--as", name)

@@ -17,6 +17,7 @@ from odradek.log.remote.lineage import covered_end, has_batch, verified_end
 from odradek.log.remote.manifest import Manifest, Segment
 from odradek.log.remote.manifest_format import save_displaced
 from odradek.log.remote.reader import Reader
+from odradek.log.remote.store.layout import DISPLACED, new_name
 from odradek.log.remote.upload import Upload
 
 logger = logging.getLogger("log.remote.leader.alignment")
@@ -35,7 +36,8 @@ def align(writer: ManifestWriter, reader: Reader, common: int) -> None:
     aligned, kept = manifest.starting_at(start), set[str]()
     if manifest.segments and manifest.log_start_offset < min(start, writer.intent.doubted_below):
         last = manifest.segment_at(start - 1) or manifest.segments[-1]
-        kept |= _displace(writer, manifest.ending_by(last.end_offset), "doubted settings may have deleted")
+        front = manifest.ending_by(last.end_offset)
+        kept |= _displace(writer, front, "doubted settings may have deleted", is_partial=start < front.end_offset)
     if common < aligned.end_offset and aligned.segments:
         give_up(writer)
         shortened = replace(aligned.ending_by(common), was_cut=True)
@@ -98,15 +100,16 @@ def common_end(writer: ManifestWriter, reader: Reader, manifest: Manifest) -> in
     return common
 
 
-def _displace(writer: ManifestWriter, displaced: Manifest, reason: str) -> set[str]:
-    """Keep segments that the manifest is about to drop. Returns their names."""
-    remote = writer.remote
+def _displace(writer: ManifestWriter, displaced: Manifest, reason: str, *, is_partial: bool = False) -> set[str]:
+    """Keep segments that the manifest is about to drop, and return their names. If `is_partial`, the last one stays."""
+    remote, name = writer.remote, new_name(DISPLACED, writer.leadership.epoch, writer.chance)
     logger.error(
         "%s: %s the uploaded offsets %d to %d; `odradek remote restore --displaced` recovers them",
         remote.place, reason, displaced.log_start_offset, displaced.end_offset - 1,
     )  # fmt: skip
-    displaced = replace(displaced, written_ms=_now_ms(writer))
-    save_displaced(remote.store, remote.place, displaced, writer.leadership.epoch, writer.chance)
+    if is_partial:
+        writer.record(replace(writer.intent, partly_displaced=(*writer.intent.partly_displaced, name)))
+    save_displaced(remote.store, remote.place, name, replace(displaced, written_ms=_now_ms(writer)))
     return displaced.names
 
 

@@ -13,6 +13,7 @@ from odradek.log.remote.manifest import NO_ABORT
 from odradek.log.remote.manifest_format import load, save, save_displaced
 from odradek.log.remote.reader import Reader
 from odradek.log.remote.rebuilding import plan_rebuild
+from odradek.log.remote.store.layout import DISPLACED, new_name
 from odradek.platform.chance import SystemChance
 from odradek.remote_restore.copying import Copier
 from odradek.remote_restore.salvage import intact_runs
@@ -203,7 +204,7 @@ def test_segments_behind_an_older_manifest_are_a_gap(reason):
     older = replace(manifest.ending_by(last.base_offset), leader_epoch=int(reason == "deposed"))
     save(store, PLACE, older, version, SystemChance())
     if reason == "displaced":
-        save_displaced(store, PLACE, manifest.starting_at(last.base_offset), 0, SystemChance())
+        save_displaced(store, PLACE, new_name(DISPLACED, 0, SystemChance()), manifest.starting_at(last.base_offset))
     if reason == "unfinished":
         store.delete([PLACE.key(last.name, "snapshot")])
     assert source_of(store).partitions[0].gaps == ([] if reason else [Gap(last.base_offset, None)])

@@ -213,6 +213,37 @@ def test_a_rebuild_finds_the_first_segment_although_its_beginning_is_displaced(r
     assert (plan.gaps, plan.manifest.log_start_offset, plan.manifest.names) == ([], 3, whole.names)
 
 
+def test_an_earlier_election_does_not_hide_a_first_segment_whose_beginning_is_displaced(replica):
+    a = replica().lead(0).write(2, 2, 2).upload()
+    b = replica().follow(a, 2).lead(1, is_unclean=True).write(2, 2).upload()
+    b.zookeeper["generation"] = 0
+    b.log.offsets.maybe_increment_log_start_offset(3, "test")
+    with pytest.raises(Contradiction, match="odradek remote accept"):
+        b.lead(2).upload()
+    accept(b)
+    b.upload().store.delete([b.place.manifest_key])
+    assert (rebuild(b).gaps, b.remote_values()) == ([], values(1, 2, 6))
+
+
+@pytest.mark.parametrize("has_manifest", [True, False])
+@pytest.mark.parametrize("start", [4, 5, 6])
+def test_a_rebuild_takes_no_abandoned_segment_after_the_intent_was_lost(replica, start, has_manifest):
+    a = replica().lead(0).write(2, 6).upload()
+    b = replica().follow(a, 2).lead(1, is_unclean=True).write(2, 2).upload()
+    b.store.delete([b.place.intent_key])
+    b.zookeeper["generation"], b.overrides = 0, {"retention.bytes": "-1"}
+    with pytest.raises(Contradiction, match="odradek remote accept"):
+        b.lead(2).upload()
+    accept(b)
+    b.upload().log.offsets.maybe_increment_log_start_offset(start, "test")
+    sweep(b.upload())
+    if not has_manifest:
+        b.store.delete([b.place.manifest_key])
+    plan = plan_rebuild(b.store, b.place, 0)
+    assert (plan.is_needed, plan.gaps, plan.manifest.log_start_offset) == (not has_manifest, [], start)
+    assert b.remote_values(plan.manifest) == (values(1, 4, 6) if start < 6 else [])
+
+
 @pytest.mark.parametrize("start", [3, 5])
 def test_a_rebuild_takes_no_first_segment_that_a_leader_has_given_up(replica, start):
     a = replica().lead(0).write(2, 2, 2).upload()
