@@ -66,7 +66,7 @@ def review_strays(directories: Sequence[LogDir], review: StrayReview, report_fai
     """Rename the partition directories that have become strays, or are none any more."""
     for each in [each for each in directories if each.is_online]:
         try:
-            review.inspect(each.partition_directories())
+            review.inspect(each)
         except (OSError, StorageError) as error:
             report_failure(each.path, f"inspecting partition directories: {error}")
     for directory, name in review.plan(all_dirs_online=all(each.is_online for each in directories)):

@@ -1,4 +1,4 @@
-"""Decides, before any log is opened, about `-stray` and `-future` directories that may hold the only copy of records.
+"""Decides, before any log is opened, about directories that may hold the only copy of records, or hide its loss.
 
 A stray is never opened as a log: recovery would truncate it by checkpoints that belong to the partition's current log.
 """
@@ -8,16 +8,18 @@ from __future__ import annotations
 import logging
 import os
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from typing import NamedTuple
 
 from odradek.log.deletion.directories import PATIENCE_MS
 from odradek.log.directory.identity import LogDirLayoutError
+from odradek.log.directory.log_dir import LogDir
 from odradek.log.errors import CorruptRecordError, InconsistentMetadataError
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.handles import file_names
 from odradek.log.files.names import (
+    CLEAN_SHUTDOWN_FILE,
     DELETION_MARKER,
     LOG_SUFFIX,
     DirectoryKind,
@@ -58,7 +60,7 @@ class _Batch(NamedTuple):
 
 
 class StrayReview:
-    """Decides which `-stray` and `-future` directories to rename.
+    """Decides which `-stray`, `-future` and emptied directories to rename.
 
     `inspect` each log directory, `plan`, then `apply_rename` for each step. Only the last changes anything.
     """
@@ -67,17 +69,20 @@ class StrayReview:
         self._find_assignment = find_assignment
         self._chance = chance
         self._current: dict[TopicPartition, list[str]] = defaultdict(list)
-        self._deleted: list[tuple[str, str]] = []
+        self._certain: list[tuple[str, str]] = []
         self._futures: list[tuple[TopicPartition, str]] = []
         self._strays: dict[Assignment, list[tuple[str, _Batch]]] = defaultdict(list)
 
-    def inspect(self, directories: Iterable[str]) -> None:
+    def inspect(self, log_dir: LogDir) -> None:
         """Note the partition directories of one log directory. Raises `OSError`, `LogError`."""
-        for path in directories:
+        for path in log_dir.partition_directories():
             name = os.path.basename(path)
             tp, kind = parse_dir_name(name)
             if IS_WINDOWS and kind is not DirectoryKind.DELETE and os.path.exists(os.path.join(path, DELETION_MARKER)):
-                self._deleted.append((path, renamed_dir_name(tp, DirectoryKind.DELETE, self._chance)))
+                self._certain.append((path, renamed_dir_name(tp, DirectoryKind.DELETE, self._chance)))
+            elif kind is DirectoryKind.CURRENT and _was_emptied(path, tp, log_dir):
+                logger.error("%s has lost all its segment files, so the log counts as missing", path)
+                self._certain.append((path, spare_dir_name(tp, self._chance)))
             elif kind is DirectoryKind.CURRENT:
                 self._current[tp].append(path)
             elif kind is DirectoryKind.FUTURE and _first_batch(path) is not None:
@@ -89,7 +94,7 @@ class StrayReview:
 
     def plan(self, *, all_dirs_online: bool) -> list[tuple[str, str]]:
         """(directory, new name) of each rename. Raises `LogDirLayoutError` if the operator has to choose, `OSError`."""
-        renames = list(self._deleted)
+        renames = list(self._certain)
         conflicts: list[str] = []
         for (tp, replicas), strays in self._strays.items():
             current = self._current[tp]
@@ -127,7 +132,23 @@ def apply_rename(directory: str, name: str) -> None:
         fs.rename(directory, os.path.join(parent, name))
     fsync_directory(parent)
     if not name.endswith(DirectoryKind.DELETE):
-        logger.warning("renamed %s to %s to preserve the partition's records", directory, name)
+        logger.warning("renamed %s to %s to preserve the partition's files", directory, name)
+
+
+def _was_emptied(directory: str, tp: TopicPartition, log_dir: LogDir) -> bool:
+    """Whether the segments of flushed records are all gone. Loading it would put an empty log in their place.
+
+    A crash while a log starts over leaves no segment either, but it leaves other files.
+    """
+    names = file_names(directory)
+    if any(LOG_SUFFIX in name for name in names):  # also one that the cleaner was swapping
+        return False
+    if names and not os.path.exists(os.path.join(log_dir.path, CLEAN_SHUTDOWN_FILE)):
+        return False
+    flushed, start = (
+        each.file.read_intact().get(tp, 0) for each in (log_dir.stored_recovery_points, log_dir.stored_log_starts)
+    )
+    return flushed > start
 
 
 def _obstacle(strays: list[str], current: list[str], replicas: int) -> str | None:

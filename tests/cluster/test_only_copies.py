@@ -119,6 +119,22 @@ def test_a_partition_is_offline_until_its_disk_is_back(make_site):
     assert site.write("orders") == 1
 
 
+def test_an_emptied_directory_is_missing_and_a_shortened_only_copy_is_reported(make_site):
+    site = make_site()
+    site.begin("orders", "shortened")
+    assert site.owner.stop() == 0
+    for path in (site.owner.data / "orders-0").iterdir():
+        path.unlink()
+    (site.owner.data / "shortened-0" / f"{0:020d}.log").write_bytes(b"")
+    site.bring_back(site.owner)
+    command = site.wait_missing("orders")
+    assert (
+        "the only replica of 1 partition has lost records at its end (shortened-0)" in site.owner.log_file.read_text()
+    )
+    assert site.run(command).code == 0
+    assert site.write("orders") == 0
+
+
 def test_one_command_gives_all_up_and_their_topics_can_be_deleted(make_site):
     site = make_site()
     site.begin("orders", "unwanted")

@@ -133,6 +133,28 @@ def test_a_future_log_without_its_source_is_set_aside(tmp_path):
     assert [tree(path) for path in tmp_path.glob("*-stray")] == [before]
 
 
+@pytest.mark.parametrize(("lost", "is_clean"), [("*", True), ("0*", True), ("*.log", True), ("*", False)])
+def test_an_emptied_directory_is_set_aside_and_gives_no_empty_log(tmp_path, lost, is_clean):
+    directory = write(tmp_path)
+    for path in directory.glob(lost):
+        path.unlink()
+    left = tree(directory)
+    if not is_clean:
+        (tmp_path / ".kafka_cleanshutdown").unlink()
+    assert Broker(tmp_path).start().get_log(A0) is None
+    [spare] = tmp_path.glob("a-0*")
+    assert (spare.name.endswith("-stray"), tree(spare)) == (True, left)
+
+
+@pytest.mark.parametrize(("count", "lost", "is_clean"), [(0, "*", True), (0, "*", False), (40, "0*", False)])
+def test_a_directory_that_had_no_records_or_may_have_been_starting_over_is_loaded(tmp_path, count, lost, is_clean):
+    for path in write(tmp_path, count).glob(lost):
+        path.unlink()
+    if not is_clean:
+        (tmp_path / ".kafka_cleanshutdown").unlink()
+    assert Broker(tmp_path).start().get_log(A0).log_end_offset == 0
+
+
 def damage(log_dir: Path, position: int) -> tuple[Path, bytes]:
     """Corrupt the first segment, and remove its index so that it is recovered."""
     segment = min(write(log_dir).glob("*.log"))
