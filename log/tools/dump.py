@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from odradek.log.errors import CorruptIndexError, InvalidRecordError, LogError
-from odradek.log.files.checkpoint import OFFSET_CHECKPOINTS, OffsetCheckpoint
+from odradek.log.files.checkpoint import OFFSET_CHECKPOINTS, START_CHECKPOINT, OffsetCheckpoint, start_file
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
 from odradek.log.files.partition_metadata import PARTITION_METADATA, PartitionMetadataFile
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, leader_epoch_checkpoint
@@ -344,6 +344,11 @@ def _dump_epochs(path: Path) -> Iterator[Item]:
         yield Item("epoch", {"epoch": entry.epoch, "startOffset": entry.start_offset})
 
 
+def _dump_start(path: Path) -> Iterator[Item]:
+    for offset in start_file(str(path.parent)).read():
+        yield Item("property", {"logStartOffset": offset})
+
+
 def _dump_meta_properties(path: Path) -> Iterator[Item]:
     found = read_meta_properties(path.parent)
     if found is not None:
@@ -367,6 +372,7 @@ _READERS_BY_NAME: dict[str, Callable[[Path], Iterator[Item]]] = {
     LEADER_EPOCH_CHECKPOINT: _dump_epochs,
     META_PROPERTIES: _dump_meta_properties,
     PARTITION_METADATA: _dump_partition_metadata,
+    START_CHECKPOINT: _dump_start,
 }
 
 

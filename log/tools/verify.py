@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from enum import StrEnum
@@ -134,29 +134,30 @@ class Verifier:
             path = path.resolve()
         ends: dict[str, int] = {}
         directories = partition_directories(path)
+        is_partition = directories == [path]
+        log_directory = path.parent if is_partition else path
+        clean, flushed = (log_directory / CLEAN_SHUTDOWN_FILE).exists(), _recovery_points(log_directory)
         for found in find_unreplayed(directories):
             yield Finding(Severity.WARNING, str(found.directory), found.message)
-        is_partition = directories == [path]
-        clean = ((path.parent if is_partition else path) / CLEAN_SHUTDOWN_FILE).exists()
         for directory in directories:
             yield from self._partition(directory, clean, ends)
-        if not is_partition:
-            yield from self._log_directory(path, clean, ends)
-        elif clean:
-            yield from _checkpoint(path.parent / RECOVERY_POINT_CHECKPOINT, clean, ends, has_all=False)
+        if is_partition:
+            yield from _checkpoint(log_directory / RECOVERY_POINT_CHECKPOINT, ends, flushed, has_all=False)
+        else:
+            yield from self._log_directory(path, ends, flushed)
         for nested in process_directories(path).values():
             yield from self.verify(nested)
 
     # A log directory
 
-    def _log_directory(self, path: Path, clean: bool, ends: dict[str, int]) -> Iterator[Finding]:
+    def _log_directory(self, path: Path, ends: dict[str, int], flushed: Mapping[str, int]) -> Iterator[Finding]:
         try:
             if read_meta_properties(path) is None:
                 yield Finding(Severity.NOTE, str(path / META_PROPERTIES), "is missing")
         except LogError as error:
             yield Finding(Severity.ERROR, str(path / META_PROPERTIES), str(error))
         for name in OFFSET_CHECKPOINTS:
-            yield from _checkpoint(path / name, clean, ends, has_all=True)
+            yield from _checkpoint(path / name, ends, flushed, has_all=True)
 
     # A partition directory
 
@@ -305,10 +306,11 @@ def _stored_epochs(directory: Path) -> LeaderEpochCache:
         return LeaderEpochCache(None)
 
 
-def _checkpoint(path: Path, clean: bool, ends: dict[str, int], *, has_all: bool) -> Iterator[Finding]:
+def _checkpoint(path: Path, ends: dict[str, int], flushed: Mapping[str, int], *, has_all: bool) -> Iterator[Finding]:
     """Compare a checkpoint with the `ends` of logs by directory name. `has_all` if those are all of the log directory.
 
-    A clean stop writes each log's end as its recovery point, so whatever is missing below that has been lost.
+    What is missing below a recovery point has been lost. A running broker moves that point, so it counts only as far as
+    `flushed` had it before the logs were read.
     """
     try:
         entries = OffsetCheckpoint(path).read()
@@ -318,19 +320,27 @@ def _checkpoint(path: Path, clean: bool, ends: dict[str, int], *, has_all: bool)
         else:  # it is not one of the files that the user has asked about
             yield Finding(Severity.WARNING, str(path), f"{error}; the log's end is not checked")
         return
-    is_exact = clean and path.name == RECOVERY_POINT_CHECKPOINT
-    renamed = _renamed_in(path.parent) if has_all and is_exact else set()
+    flushed = flushed if path.name == RECOVERY_POINT_CHECKPOINT else {}
+    renamed = _renamed_in(path.parent) if has_all and flushed else set()
     for tp, offset in entries.items():
         end = ends.get(str(tp))
+        is_lost = min(offset, flushed.get(str(tp), 0)) > (end or 0)
         if end is None and has_all:
             text = f"lists {tp}, which has no segments in this log directory"
-            if is_exact and offset > 0 and str(tp) not in renamed:
+            if is_lost and str(tp) not in renamed:
                 yield Finding(Severity.ERROR, str(path), f"{text}; unless you have moved them out, they are lost")
             else:
                 yield Finding(Severity.NOTE, str(path), text)
         elif end is not None and offset > end:
             text = f"has offset {offset} for {tp}, whose log ends at {end}"
-            yield Finding(Severity.ERROR if is_exact else Severity.WARNING, str(path), text)
+            yield Finding(Severity.ERROR if is_lost else Severity.WARNING, str(path), text)
+
+
+def _recovery_points(log_directory: Path) -> dict[str, int]:
+    try:
+        return {str(tp): it for tp, it in OffsetCheckpoint(log_directory / RECOVERY_POINT_CHECKPOINT).read().items()}
+    except LogError:  # `_checkpoint` reports it
+        return {}
 
 
 def _renamed_in(log_directory: Path) -> set[str]:

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from odradek.log.errors import CorruptIndexError
+from odradek.log.files.checkpoint import START_CHECKPOINT, start_file
 from odradek.log.tools.dump import DumpOptions, dump_file, format_item
 from tests.support import wire
 from tests.unit.log.golden import LOGS, dumps
@@ -97,3 +98,9 @@ def test_the_complete_captures_are_used_when_they_are_there() -> None:
 def test_records_that_were_set_aside(tmp_path: Path) -> None:
     (file := tmp_path / f"segment-{0:020d}-0.salvaged").write_bytes(wire.batch([b"a", b"b"]))
     assert [item.kind for item in dump_file(file, DumpOptions(deep=True))] == ["batch", "record", "record"]
+
+
+def test_the_start_of_a_tiered_log_is_shown(tmp_path):
+    start_file(str(tmp_path)).write([7])
+    (item,) = dump_file(tmp_path / START_CHECKPOINT, DumpOptions())
+    assert format_item(item) == "logStartOffset: 7"

@@ -129,18 +129,33 @@ def stopped(tmp_path: Path) -> Path:
 
 
 @pytest.mark.parametrize("verified", [".", "golden-0"])
-def test_a_lost_last_segment_is_an_error_after_a_clean_stop(stopped: Path, verified: str) -> None:
+def test_a_lost_last_segment_is_an_error(stopped: Path, verified: str) -> None:
     assert _errors(stopped / verified) == []
     last = max((stopped / "golden-0").glob("*.log"))
     for path in last.parent.glob(f"{last.stem}.*"):
         path.unlink()
     (error,) = _errors(stopped / verified)
     assert f"for golden-0, whose log ends at {int(last.stem)}" in error
-    (stopped / ".kafka_cleanshutdown").unlink()  # a truncation may have come after the last checkpoint
-    assert _errors(stopped / verified) == []
+    (stopped / ".kafka_cleanshutdown").unlink()
+    assert _errors(stopped / verified) == [error]
 
 
-def test_a_lost_partition_is_an_error_after_a_clean_stop(stopped: Path) -> None:
+@pytest.mark.parametrize(("before", "after"), [(0, 10**6), (10**6, 0)])
+def test_a_recovery_point_that_moves_during_the_check_is_no_loss(stopped: Path, before: int, after: int) -> None:
+    (stopped / ".kafka_cleanshutdown").unlink()
+
+    def store(offset: int) -> None:
+        (stopped / "recovery-point-offset-checkpoint").write_text(f"0\n2\ngolden 0 {offset}\nother 0 {offset}\n")
+
+    store(before)
+    found = Verifier(progress=lambda _: store(after)).verify(stopped)
+    assert [each for each in found if each.severity is Severity.ERROR] == []
+
+
+@pytest.mark.parametrize("is_clean", [True, False])
+def test_a_lost_partition_is_an_error(stopped: Path, is_clean: bool) -> None:
+    if not is_clean:
+        (stopped / ".kafka_cleanshutdown").unlink()
     (stopped / "golden-0").rename(stopped / f"golden-0.{'a' * 32}-future")
     assert _errors(stopped) == []
     (stopped / f"golden-0.{'a' * 32}-future").rename(stopped / "golden-0.dlq-0")  # of another topic
