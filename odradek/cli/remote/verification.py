@@ -22,6 +22,7 @@ T = TypeVar("T")
 
 MISSING, DAMAGED, UNLISTED, ARCHIVED = "missing", "damaged", "unlisted", "archived"
 _UNREAD = "not checked; restore it to a readable storage class"
+_ABSENT = "the partition is lost, unless the topic is being created or deleted"
 _UNEXPLAINED = "no recorded decision explains it, so the brokers keep it"
 
 
@@ -59,10 +60,24 @@ def verify(store: Store, cluster_id: str, topics: Collection[str] = ()) -> Itera
     for topic_id in with_data & names.keys() if topics else with_data:
         numbers = filter(str.isdecimal, store.folders(layout.data_prefix(cluster_id, topic_id)))
         places.update(Place(cluster_id, names.get(topic_id, ""), topic_id, int(number)) for number in numbers)
-    for place in sorted(places):
+    for _, of_topic in groupby(sorted(places), attrgetter("topic", "topic_id")):
+        yield from _verify_topic(store, list(of_topic))
+
+
+def _verify_topic(store: Store, places: list[Place]) -> Iterator[Report]:
+    """Check these partitions, and those that only their manifests know of."""
+    count, reported = 0, set()
+    for place in places:
         report = _Partition(store, place).check()
         if report.manifest is not None or report.findings:
+            count = max(count, 0 if report.manifest is None else report.manifest.partition_count)
+            reported.add(place.partition)
             yield report
+    for place in (places[0]._replace(partition=number) for number in range(count) if number not in reported):
+        report = _Partition(store, place).check()  # its leader may have written the manifest meanwhile
+        if report.manifest is None and not report.findings:
+            report.findings.append(Finding(MISSING, place.manifest_key, _ABSENT))
+        yield report
 
 
 def _finding(error: NotFound | Damaged | Archived, key: str, detail: str) -> Finding:
@@ -86,7 +101,7 @@ class _Partition:
         try:
             report.manifest, segments = self._listed()
             if report.manifest is None:
-                self._without_manifest(present)
+                self._without_manifest(present, intent)
                 return report
             outdated = self._why_outdated()
             suspected = {segment: found for segment in segments if (found := self._check(segment))}
@@ -135,10 +150,12 @@ class _Partition:
         segments = (segment for each in (loaded.manifest, *displaced.values()) for segment in each.segments)
         return loaded.manifest, list(dict.fromkeys(segments))
 
-    def _without_manifest(self, present: set[str]) -> None:
+    def _without_manifest(self, present: set[str], intent: Intent) -> None:
         if present and present.issubset(self._store.keys(self._place.data_prefix)):  # else they are being deleted
             detail = "these objects have no manifest; unless the topic is being deleted, run `odradek remote rebuild`"
             self._report.findings.append(Finding(MISSING, self._place.data_prefix, detail))
+        elif not present and intent.revision and self._intent().revision:  # a deletion removes the intent last
+            self._report.findings.append(Finding(MISSING, self._place.manifest_key, _ABSENT))
 
     def _check(self, segment: Segment) -> list[Finding]:
         place, reader = self._place, self._reader

@@ -6,6 +6,7 @@ import pytest
 
 from odradek.cli.remote import stores
 from odradek.log.remote import manifest_format
+from odradek.log.remote.intent import Intent, save_intent
 from odradek.log.remote.manifest_format import save_displaced
 from odradek.log.remote.store.layout import DISPLACED, new_name
 from odradek.log.remote.store.opening import open_store
@@ -31,6 +32,16 @@ def verify(*arguments):
     done = run("remote", "verify", "--store", "file:///made-up", "--json", *arguments)
     reports = map(json.loads, done.out.splitlines())
     return done.code, [(each["kind"], each["key"]) for report in reports for each in report["findings"]]
+
+
+@pytest.mark.parametrize("sign", ["intent", "sibling"])
+def test_a_partition_that_has_lost_its_manifest_and_all_its_records_is_missing(store, sign):
+    lost = OTHER._replace(partition=1)
+    if sign == "intent":
+        save_intent(store, lost, Intent(revision=3), None)
+    else:
+        History().grow(0, 5).upload(store, OTHER, partition_count=2)
+    assert verify() == verify("other") == (1, [("missing", lost.manifest_key)])
 
 
 def test_an_intact_store_is_only_read(store):
