@@ -59,6 +59,7 @@ class Manifest:
     revision: int = 0
     leader_epoch: int = UNCLAIMED
     written_ms: int = 0
+    """0 if a rebuild has replaced a lost manifest, and no leader has written it since."""
     log_start_offset: int = 0
     segments: tuple[Segment, ...] = ()
     epochs: tuple[EpochEntry, ...] = ()

@@ -172,7 +172,7 @@ def plan_rebuild(store: Store, place: Place, now_ms: int) -> Rebuild:
         manifest,
         revision=max(old.revision, intent.revision) + 1,
         leader_epoch=max(old.leader_epoch, intent.leader_epoch, *epochs, UNCLAIMED),
-        written_ms=now_ms,
+        written_ms=old.written_ms,  # only a leader knows the high watermark and the configs of a later time
         was_cut=old.was_cut or intent.given_up_below > 0,
         high_watermark=max(old.high_watermark, intent.end_offset, manifest.end_offset),
         partition_count=max(source.partition_count, place.partition + 1),

@@ -76,6 +76,8 @@ def restore_topic(
         target.check_count(count)
     elif target_id is not None:
         target.check_empty(count)
+    if target_id is None:
+        check_configs(source, order.configs)
     configs, effective = target.plan(source, order.configs, order.replication_factor, target_id is not None)
     check_store(target.store_url(), order.to_url, order.names_to_store, warn)
     if not is_copied:
@@ -98,6 +100,14 @@ def restore_topic(
             target.check_empty(count)
         target.start(source, configs)
     return source, target.first_offsets(count)
+
+
+def check_configs(source: Source, given: Mapping[str, str]) -> None:
+    """Refuse to let the brokers' default retention delete the records of a topic whose own is not known."""
+    if source.configs is None and "retention.ms" not in given:
+        raise CommandError(
+            "the store has lost the topic's configs; give them with --config, at least as --config retention.ms=-1"
+        )
 
 
 def check_store(of_brokers: str, url: str, is_explicit: bool, warn: Callable[[str], None]) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from typing import NamedTuple
@@ -65,6 +65,11 @@ class SourcePartition:
     """What is missing or damaged, as far as it has been read."""
 
     @property
+    def as_of_ms(self) -> int | None:
+        """When the manifest's high watermark was the partition's; None if that is not known."""
+        return (self.is_known and self.manifest.written_ms) or None
+
+    @property
     def merged_gaps(self) -> list[Gap]:
         merged: list[Gap] = []
         for gap in sorted(self.gaps, key=attrgetter("first_offset")):
@@ -82,7 +87,8 @@ class SourcePartition:
 @dataclass(frozen=True)
 class Source:
     partitions: list[SourcePartition]
-    configs: dict[str, str]
+    configs: Mapping[str, str] | None
+    """None if the store has lost them."""
 
 
 def find_topic(
@@ -135,7 +141,7 @@ def read_source(
         except Damaged as error:
             damage[place.partition] = str(error)
     if not (current or damage or uploads):
-        raise CommandError(f"topic {first.topic} was deleted from the store")
+        raise CommandError(f"topic {first.topic} was deleted from the store, or all its objects are lost")
     counts = [each.partition_count for each in current.values()] + [each.partition_count for each in intents.values()]
     count = max(*counts, *(each.partition + 1 for each in (*found, *uploads)))
     chosen = current
@@ -154,9 +160,10 @@ def read_source(
         if why is not None and rebuilds and not displaced:
             partitions[number] = _rebuilt(reader, each.place, why)
         elif why is not None:
-            each.faults.append(f"{why} (see {command_for('rebuild', each.place)})")
+            can_rebuild = each.place in intents
+            each.faults.append(f"{why} (see {command_for('rebuild', each.place)})" if can_rebuild else why)
             each.gaps.append(Gap(each.manifest.end_offset, None))
-    return Source(partitions, dict(_newest(current.values() or [each.manifest for each in partitions]).configs))
+    return Source(partitions, _newest_configs(current.values() or [each.manifest for each in partitions]))
 
 
 def _rebuilt(reader: Reader, place: Place, why: str) -> SourcePartition:
@@ -191,8 +198,10 @@ def _why_incomplete(store: Store, source: SourcePartition, names: list[str], int
     return None
 
 
-def _newest(manifests: Iterable[Manifest]) -> Manifest:
-    return max(manifests, key=attrgetter("written_ms"))
+def _newest_configs(manifests: Iterable[Manifest]) -> Mapping[str, str] | None:
+    """A rebuilt manifest has configs only if the intent still had them."""
+    known = [each for each in manifests if each.written_ms or each.configs]
+    return max(known, key=attrgetter("written_ms")).configs if known else None
 
 
 def _partition(reader: Reader, place: Place, manifest: Manifest | None, intent: Intent) -> SourcePartition:

@@ -79,7 +79,7 @@ class Target:
         own = TopicSettings.of(present).own
         if own.get(SIZE_LIMIT) == _NO_BATCHES:
             del own[SIZE_LIMIT]
-        configs = {**portable(source.configs, is_tiered=True), **own, **given, TIERED: "true"}
+        configs = {**portable(source.configs or {}, is_tiered=True), **own, **given, TIERED: "true"}
         if exists:
             check_code(*alter_configs(self.client, TOPIC_RESOURCE, self.name, configs.items(), validate_only=True))
         else:

@@ -106,7 +106,8 @@ class History:
             snapshot = replayed(TopicPartition(place.topic, 0), decode_snapshot(snapshot), written)
             segment = upload.finish(some[-1][1], self.aborted, snapshot, FIRST_TIMESTAMP)
             manifest = manifest.with_segment(segment, self.epochs)
-        fields = {"leader_epoch": self.epochs[-1].epoch if self.epochs else 0, "high_watermark": self.end, **fields}
+        epoch = self.epochs[-1].epoch if self.epochs else 0
+        fields = {"leader_epoch": epoch, "high_watermark": self.end, "written_ms": FIRST_TIMESTAMP, **fields}
         return save(store, place, replace(manifest, **fields), None, chance).manifest
 
 

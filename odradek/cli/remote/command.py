@@ -264,8 +264,8 @@ def _report(source: Source, first_offsets: list[int], is_displaced: bool) -> Non
     for each, first in zip(source.partitions, first_offsets, strict=True):
         manifest = each.manifest
         lost: list[object] = [None, None]
-        if each.is_known and not is_displaced:
-            as_of = datetime.fromtimestamp(manifest.written_ms // 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+        if each.as_of_ms is not None and not is_displaced:
+            as_of = datetime.fromtimestamp(each.as_of_ms // 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
             lost = [max(manifest.high_watermark - manifest.end_offset, 0), as_of]
         aborted = len(each.open_transactions)
         for fault in each.faults:

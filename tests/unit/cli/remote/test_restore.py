@@ -16,13 +16,14 @@ from odradek.log.remote.intent import Contradiction, accept_settings, load_inten
 from odradek.log.remote.manifest import UNCLAIMED
 from odradek.log.remote.manifest_format import load, save_displaced
 from odradek.log.remote.reader import Reader
+from odradek.log.remote.rebuilding import plan_rebuild
 from odradek.log.remote.store.interface import StoreError
 from odradek.log.remote.store.layout import DISPLACED, Place, id_text, new_name, part_file
 from odradek.platform.chance import SystemChance
 from odradek.remote_restore.copying import Copier
 from odradek.remote_restore.displaced import Displaced
-from odradek.remote_restore.restoring import check_store
-from odradek.remote_restore.sources import find_topic, read_source
+from odradek.remote_restore.restoring import check_configs, check_store
+from odradek.remote_restore.sources import Source, find_topic, read_source
 from odradek.remote_restore.target import Target, check_retention
 from odradek.timer.clock import ManualClock
 from tests.support.commands import run
@@ -303,3 +304,28 @@ def test_a_leader_that_displaces_a_beginning_and_an_end_leaves_both_to_choose_fr
     assert (restored(from_offset=0), restored(by_epoch=1, from_offset=4)) == (values(0, 0, 2), values(0, 4, 6))
     with pytest.raises(CommandError, match=r"no records .* that were displaced by leader epoch 1 from offset 3"):
         restored(by_epoch=1, from_offset=3)
+
+
+def rebuilt(store, place):
+    store.delete([place.manifest_key])
+    plan_rebuild(store, place, 9_000).write(store, SystemChance())
+
+
+def test_a_rebuilt_manifest_claims_neither_configs_nor_what_was_not_uploaded():
+    store, kept = MemoryStore(), {"retention.ms": "-1"}
+    places = [PLACE, PLACE._replace(partition=1)]
+    for place in places:
+        History().grow(0, 28).upload(store, place, 20, partition_count=2, configs=kept, written_ms=5_000)
+    rebuilt(store, places[0])
+    source = source_of(store)
+    assert source.configs == kept
+    assert [each.as_of_ms for each in source.partitions] == [None, 5_000]
+    rebuilt(store, places[1])
+    assert source_of(store).configs is None
+
+
+def test_lost_configs_are_not_replaced_by_defaults_unasked():
+    with pytest.raises(CommandError, match=r"lost the topic's configs.*--config retention.ms"):
+        check_configs(Source([], None), {"segment.bytes": "2000"})
+    check_configs(Source([], None), {"retention.ms": "-1"})
+    check_configs(Source([], {}), {})
