@@ -31,6 +31,7 @@ from odradek.log.files.names import (
     INDEX_SUFFIXES,
     LOG_SUFFIX,
     DirectoryKind,
+    is_spare,
     offset_file,
     offset_in,
     parse_dir_name,
@@ -344,12 +345,12 @@ def _recovery_points(log_directory: Path) -> dict[str, int]:
 
 
 def _renamed_in(log_directory: Path) -> set[str]:
-    """The partitions that have a directory which is being moved or deleted, or is set aside."""
+    """The partitions that have a directory which is being moved or deleted, or a stray that a start may restore."""
     found = set()
     for name in os.listdir(log_directory):
         with suppress(LogError):
             tp, kind = parse_dir_name(name)
-            if kind is not DirectoryKind.CURRENT:
+            if kind is not DirectoryKind.CURRENT and not is_spare(name):
                 found.add(str(tp))
     return found
 

@@ -159,6 +159,7 @@ def test_a_lost_partition_is_an_error(stopped: Path, is_clean: bool) -> None:
     (stopped / "golden-0").rename(stopped / f"golden-0.{'a' * 32}-future")
     assert _errors(stopped) == []
     (stopped / f"golden-0.{'a' * 32}-future").rename(stopped / "golden-0.dlq-0")  # of another topic
+    (stopped / f"golden-0.spare{'a' * 27}-stray").mkdir()  # of an earlier loss
     (error,) = _errors(stopped)
     assert "lists golden-0, which has no segments in this log directory" in error
 
