@@ -172,11 +172,10 @@ class ManifestWriter:
             self.record(replace(self.intent, doomed=(*self.intent.doomed, *new)))
 
     def forget_all_but(self, present: Collection[str]) -> None:
-        """Forget the lists and older doomed names that have no objects. The store learns it with the next write."""
+        """Forget the older doomed names that have no objects any more. The store learns it with the next write."""
         doomed = self.intent.doomed
         left = (*(name for name in doomed[:-_REMEMBERED] if name in present), *doomed[-_REMEMBERED:])
-        lists = tuple(name for name in self.intent.partly_displaced if name in present)
-        self._recorded = self._recorded._replace(intent=replace(self.intent, doomed=left, partly_displaced=lists))
+        self._recorded = self._recorded._replace(intent=replace(self.intent, doomed=left))
 
     def record(self, intent: Intent) -> None:
         """Replace `self.intent`."""

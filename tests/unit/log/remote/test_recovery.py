@@ -207,7 +207,8 @@ def with_a_doubted_start(a):
 
 def test_a_rebuild_finds_the_first_segment_although_its_beginning_is_displaced(replica):
     a = with_a_doubted_start(replica().lead(0).write(2, 2, 2).upload())
-    whole = a.stored
+    sweep(a)
+    whole = a.write(2).upload().stored
     a.store.delete([a.place.manifest_key])
     plan = rebuild(a)
     assert (plan.gaps, plan.manifest.log_start_offset, plan.manifest.names) == ([], 3, whole.names)
