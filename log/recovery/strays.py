@@ -10,6 +10,7 @@ import os
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
+from functools import cache, partial
 from typing import NamedTuple
 
 from odradek.log.deletion.directories import PATIENCE_MS
@@ -75,12 +76,13 @@ class StrayReview:
 
     def inspect(self, log_dir: LogDir) -> None:
         """Note the partition directories of one log directory. Raises `OSError`, `LogError`."""
+        had_records = cache(partial(_with_flushed_records, log_dir))
         for path in log_dir.partition_directories():
             name = os.path.basename(path)
             tp, kind = parse_dir_name(name)
             if IS_WINDOWS and kind is not DirectoryKind.DELETE and os.path.exists(os.path.join(path, DELETION_MARKER)):
                 self._certain.append((path, renamed_dir_name(tp, DirectoryKind.DELETE, self._chance)))
-            elif kind is DirectoryKind.CURRENT and _was_emptied(path, tp, log_dir):
+            elif kind is DirectoryKind.CURRENT and _is_emptied(path) and tp in had_records():
                 logger.error("%s has lost all its segment files, so the log counts as missing", path)
                 self._certain.append((path, spare_dir_name(tp, self._chance)))
             elif kind is DirectoryKind.CURRENT:
@@ -135,20 +137,20 @@ def apply_rename(directory: str, name: str) -> None:
         logger.warning("renamed %s to %s to preserve the partition's files", directory, name)
 
 
-def _was_emptied(directory: str, tp: TopicPartition, log_dir: LogDir) -> bool:
-    """Whether the segments of flushed records are all gone. Loading it would put an empty log in their place.
+def _is_emptied(directory: str) -> bool:
+    """Whether a partition's directory has no segment, and no crash explains that. It would be loaded as an empty log.
 
     A crash while a log starts over leaves no segment either, but it leaves other files.
     """
     names = file_names(directory)
     if any(LOG_SUFFIX in name for name in names):  # also one that the cleaner was swapping
         return False
-    if names and not os.path.exists(os.path.join(log_dir.path, CLEAN_SHUTDOWN_FILE)):
-        return False
-    flushed, start = (
-        each.file.read_intact().get(tp, 0) for each in (log_dir.stored_recovery_points, log_dir.stored_log_starts)
-    )
-    return flushed > start
+    return not names or os.path.exists(os.path.join(os.path.dirname(directory), CLEAN_SHUTDOWN_FILE))
+
+
+def _with_flushed_records(log_dir: LogDir) -> set[TopicPartition]:
+    starts = log_dir.stored_log_starts.file.read_intact()
+    return {tp for tp, end in log_dir.stored_recovery_points.file.read_intact().items() if end > starts.get(tp, 0)}
 
 
 def _obstacle(strays: list[str], current: list[str], replicas: int) -> str | None:
