@@ -138,6 +138,8 @@ class Verifier:
         is_partition = directories == [path]
         log_directory = path.parent if is_partition else path
         clean, flushed = (log_directory / CLEAN_SHUTDOWN_FILE).exists(), _recovery_points(log_directory)
+        if not is_partition:  # a move may end before the checkpoint is read again
+            flushed |= dict.fromkeys(_renamed_in(path) - {each.name for each in directories}, 0)
         for found in find_unreplayed(directories):
             yield Finding(Severity.WARNING, str(found.directory), found.message)
         for directory in directories:

@@ -164,6 +164,18 @@ def test_a_lost_partition_is_an_error(stopped: Path, is_clean: bool) -> None:
     assert "lists golden-0, which has no segments in this log directory" in error
 
 
+def test_a_move_that_ends_during_the_check_is_no_loss(stopped: Path) -> None:
+    future = (stopped / "golden-0").rename(stopped / f"golden-0.{'a' * 32}-future")
+    (stopped / "later-0").mkdir()
+    (stopped / "later-0" / f"{0:020d}.log").touch()
+    errors = []
+    for finding in Verifier().verify(stopped):
+        if "later-0" in finding.path and future.exists():
+            future.rename(stopped / "golden-0")
+        errors += [finding] * (finding.severity is Severity.ERROR)
+    assert (errors, future.exists()) == ([], False)
+
+
 def test_the_working_directory_is_compared_with_its_checkpoint(stopped: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(stopped / "golden-0")
     for path in Path().glob(f"{max(Path().glob('*.log')).stem}.*"):
