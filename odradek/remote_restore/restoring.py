@@ -76,11 +76,10 @@ def restore_topic(
         target.check_count(count)
     elif target_id is not None:
         target.check_empty(count)
-    if target_id is None:
-        check_configs(source, order.configs)
     configs, effective = target.plan(source, order.configs, order.replication_factor, target_id is not None)
     check_store(target.store_url(), order.to_url, order.names_to_store, warn)
     if not is_copied:
+        check_configs(source, configs)
         check_retention(source, effective, order.configs, clock.wall_ms())
     copier = Copier(reader, to_store, count, clock, chance, lambda _: None, order.allows_gaps)
     if order.is_dry_run:
@@ -102,9 +101,9 @@ def restore_topic(
     return source, target.first_offsets(count)
 
 
-def check_configs(source: Source, given: Mapping[str, str]) -> None:
+def check_configs(source: Source, planned: Mapping[str, str]) -> None:
     """Refuse to let the brokers' default retention delete the records of a topic whose own is not known."""
-    if source.configs is None and "retention.ms" not in given:
+    if source.configs is None and "retention.ms" not in planned:
         raise CommandError(
             "the store has lost the topic's configs; give them with --config, at least as --config retention.ms=-1"
         )
