@@ -10,19 +10,20 @@ from operator import attrgetter
 from typing import NamedTuple, TypeVar
 
 from odradek.log.remote.intent import Intent, load_intent
-from odradek.log.remote.manifest import Manifest, Segment
+from odradek.log.remote.manifest import UNCLAIMED, Manifest, Segment
 from odradek.log.remote.manifest_format import load, load_displaced
 from odradek.log.remote.reader import Reader
 from odradek.log.remote.rebuilding import unexplained, why_outdated
 from odradek.log.remote.store import layout
 from odradek.log.remote.store.interface import Archived, Damaged, NotFound, Store
 from odradek.log.remote.store.layout import INDEX_FILE, INTENTS, LIST_FILE, MANIFESTS, SNAPSHOT_FILE, Place, part_file
+from odradek.remote_restore.target import TIERED
 
 T = TypeVar("T")
 
 MISSING, DAMAGED, UNLISTED, ARCHIVED = "missing", "damaged", "unlisted", "archived"
 _UNREAD = "not checked; restore it to a readable storage class"
-_ABSENT = "the partition is lost, unless the topic is being created or deleted"
+_ABSENT = "the partition is lost, unless it has just been created or tiered, or is being deleted"
 _UNEXPLAINED = "no recorded decision explains it, so the brokers keep it"
 
 
@@ -70,7 +71,7 @@ def _verify_topic(store: Store, places: list[Place]) -> Iterator[Report]:
     for place in places:
         report = _Partition(store, place).check()
         if report.manifest is not None or report.findings:
-            count = max(count, 0 if report.manifest is None else report.manifest.partition_count)
+            count = max(count, _uploading_partitions(report.manifest))
             reported.add(place.partition)
             yield report
     for place in (places[0]._replace(partition=number) for number in range(count) if number not in reported):
@@ -78,6 +79,13 @@ def _verify_topic(store: Store, places: list[Place]) -> Iterator[Report]:
         if report.manifest is None and not report.findings:
             report.findings.append(Finding(MISSING, place.manifest_key, _ABSENT))
         yield report
+
+
+def _uploading_partitions(manifest: Manifest | None) -> int:
+    """How many partitions of the topic must have a manifest. None must if it is untiered, or is being restored."""
+    if manifest is None or manifest.leader_epoch == UNCLAIMED or manifest.configs.get(TIERED) != "true":
+        return 0
+    return manifest.partition_count
 
 
 def _finding(error: NotFound | Damaged | Archived, key: str, detail: str) -> Finding:

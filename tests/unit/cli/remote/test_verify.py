@@ -7,6 +7,7 @@ import pytest
 from odradek.cli.remote import stores
 from odradek.log.remote import manifest_format
 from odradek.log.remote.intent import Intent, save_intent
+from odradek.log.remote.manifest import UNCLAIMED
 from odradek.log.remote.manifest_format import save_displaced
 from odradek.log.remote.store.layout import DISPLACED, new_name
 from odradek.log.remote.store.opening import open_store
@@ -16,6 +17,7 @@ from tests.support.memory_store import MemoryStore
 from tests.support.uploaded_history import PLACE, History, expire
 
 OTHER = PLACE._replace(topic="other", topic_id=b"x" * 16)
+TIERED = {"remote.storage.enable": "true"}
 
 
 @pytest.fixture
@@ -40,8 +42,14 @@ def test_a_partition_that_has_lost_its_manifest_and_all_its_records_is_missing(s
     if sign == "intent":
         save_intent(store, lost, Intent(revision=3), None)
     else:
-        History().grow(0, 5).upload(store, OTHER, partition_count=2)
+        History().grow(0, 5).upload(store, OTHER, partition_count=2, configs=TIERED)
     assert verify() == verify("other") == (1, [("missing", lost.manifest_key)])
+
+
+@pytest.mark.parametrize("fields", [{}, {"configs": TIERED, "leader_epoch": UNCLAIMED}], ids=["untiered", "restoring"])
+def test_a_topic_that_no_leader_uploads_needs_no_further_manifests(store, fields):
+    History().grow(0, 5).upload(store, OTHER, partition_count=2, **fields)
+    assert verify() == (0, [])
 
 
 def test_an_intact_store_is_only_read(store):
