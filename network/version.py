@@ -5,4 +5,4 @@ from __future__ import annotations
 from typing import Final
 
 SOFTWARE_NAME: Final = "odradek"
-VERSION: Final = "0.14.0.dev0"
+VERSION: Final = "0.15.0.dev0"

@@ -1,4 +1,4 @@
-"""What a release with a journal has left opens whole: its journal, origins, backups and cluster files."""
+"""What a release with a journal has left opens whole: its journal, origins, closed topics, backups and cluster files."""
 
 import os
 import subprocess
@@ -14,7 +14,7 @@ from tests.support.cluster import ROOT, SYNCS, Cluster
 from tests.support.commands import run
 from tests.support.offset_requests import commit_offset, fetch_offset
 from tests.support.polling import eventually
-from tests.support.releases import JOURNAL_RELEASE, run_from, since, source_of
+from tests.support.releases import CLOSING_RELEASE, JOURNAL_RELEASE, run_from, since, source_of
 from tests.support.replication import read_back
 
 pytestmark = pytest.mark.system
@@ -97,6 +97,22 @@ def test_an_opened_copy_keeps_its_origin_and_an_unfinished_move_goes_on(release,
     done = run(*move, unfinished, "--finish", "-b", old.bootstrap)
     assert done.code == 0, done.err
     assert [seen(old, topic) for topic in topics] == [seen(source, topic) for topic in topics]
+
+
+@pytest.mark.parametrize("release", since(CLOSING_RELEASE), indirect=True)
+def test_a_closed_topic_stays_closed_and_takes_the_way_back(release, old, make_cluster):
+    topic, new = old.create_topic(), make_cluster(["odradek"])
+    write(old, topic, "cac")
+    switch = "migrate", "--quiet-ms", "50", "--finish", "--close-source", "--from"
+    run_old(release, new, *switch, old.bootstrap)
+    assert old.brokers[0].stop() == 0
+    upgrade(old, topic)
+    assert wire.produce(old.brokers[0], topic, wire.batch([b"late"])).error_code == ErrorCode.POLICY_VIOLATION
+    expected = write(new, topic, "ac")
+    done = run(*switch, new.bootstrap, "-b", old.bootstrap)
+    assert done.code == 0, done.err
+    assert seen(old, topic) == expected
+    assert wire.produce(old.brokers[0], topic, wire.batch([b"back"])).error_code == ErrorCode.NONE
 
 
 def test_a_backup_is_restored_and_continued(release, old, make_cluster, tmp_path):

@@ -45,6 +45,8 @@ PORTIONS_RELEASE = "d24883c"
 CATALOGS_RELEASE = "35daf44"
 # The first with a journal, origins, backups and cluster files. The last without closed topics.
 JOURNAL_RELEASE = "15844f9"
+# The first with closed topics, backups of format 2, and the lives of topics in archives.
+CLOSING_RELEASE = "2c8c6fa"
 RELEASES = [
     JAVA_RELEASE,
     EMBEDDED_RELEASE,
@@ -60,6 +62,7 @@ RELEASES = [
     PORTIONS_RELEASE,
     CATALOGS_RELEASE,
     JOURNAL_RELEASE,
+    CLOSING_RELEASE,
 ]
 ROLLING_RELEASES = RELEASES[-2:]
 """Those whose brokers may run beside today's."""
