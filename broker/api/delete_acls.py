@@ -1,7 +1,7 @@
 """DeleteAcls (key 31, versions 0-3): remove the ACLs that match filters, each filter with an answer of its own.
 
 Without an authorizer that keeps ACLs each is SECURITY_DISABLED. An ACL that several filters mean is listed under the
-first.
+first. A filter fails if any resource that it may match could not be read or written.
 
 Versions: 1 pattern types (KIP-290), and a throttled client waits by itself (KIP-219); 2 flexible; 3 resources of type
 USER (KIP-373).
@@ -61,8 +61,12 @@ def handle(call: Call[DeleteAclsRequest]) -> DeleteAclsResponse:
     removed = acls.delete_acls([filter_of(wanted) for wanted in call.request.filters])
     return DeleteAclsResponse(
         filter_results=[
-            DeleteAclsFilterResult(error_message=None, matching_acls=[_matching(*each) for each in matching])
-            for matching in removed
+            DeleteAclsFilterResult(
+                error_code=ErrorCode.NONE if error is None else error.code,
+                error_message=None if error is None else error.message,
+                matching_acls=[_matching(*each) for each in matching],
+            )
+            for error, matching in removed
         ]
     )
 

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Final
+from itertools import chain
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.broker.cluster.zookeeper_errors import client_error_of
 from odradek.broker.security.acl.bindings import (
@@ -67,17 +68,24 @@ class _Removal:
     """Removes the entries that any of the numbered filters admits. `removed` has the first such filter of each."""
 
     def __init__(self, filters: Mapping[int, BindingFilter]) -> None:
-        self._filters = filters
+        self.filters = filters
         self.removed: dict[Entry, int] = {}
 
     def __call__(self, entries: frozenset[Entry]) -> frozenset[Entry]:
         self.removed.clear()
         for entry in sorted(entries):
-            for number, wanted in self._filters.items():
+            for number, wanted in self.filters.items():
                 if wanted.entry.admits(entry):
                     self.removed[entry] = number
                     break
         return entries - self.removed.keys()
+
+
+class Deletion(NamedTuple):
+    """The result of one filter. It has an error if any of its patterns could not be read or written."""
+
+    error: ApiError | None
+    matching: list[tuple[Binding, ApiError | None]]
 
 
 class AclAuthorizer:
@@ -220,21 +228,20 @@ class AclAuthorizer:
             return ApiError(ErrorCode.UNKNOWN_SERVER_ERROR)
         return None
 
-    def delete_acls(self, filters: Sequence[BindingFilter]) -> list[list[tuple[Binding, ApiError | None]]]:
-        """Remove the ACLs that each filter means, and what went wrong; an ACL stands under its first filter."""
-        patterns = dict.fromkeys(self._store.patterns())
-        for wanted in filters:
-            patterns.update(dict.fromkeys(wanted.pattern.exact()))
+    def delete_acls(self, filters: Sequence[BindingFilter]) -> list[Deletion]:
+        """Remove the ACLs that match each filter. An ACL is listed under its first filter. Raises `ZkError`."""
+        named = [wanted.pattern.exact() for wanted in filters]
         removals: dict[Pattern, _Removal] = {}
-        for pattern in patterns:
+        for pattern in dict.fromkeys(chain(*named, () if all(named) else self._store.patterns())):
             concerned = {number: wanted for number, wanted in enumerate(filters) if wanted.pattern.admits(pattern)}
             if concerned and "/" not in pattern.name and pattern.name:
                 removals[pattern] = _Removal(concerned)
         failures = self._change(removals)
-        results: list[list[tuple[Binding, ApiError | None]]] = [[] for _ in filters]
+        errors = {number: error for pattern, error in failures.items() for number in removals[pattern].filters}
+        results = [Deletion(errors.get(number), []) for number in range(len(filters))]
         for pattern, removal in removals.items():
             for entry, number in removal.removed.items():
-                results[number].append((Binding(pattern, entry), failures.get(pattern)))
+                results[number].matching.append((Binding(pattern, entry), failures.get(pattern)))
         return results
 
     def _change(self, changes: Mapping[Pattern, Change]) -> dict[Pattern, ApiError]:

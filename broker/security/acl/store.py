@@ -25,7 +25,7 @@ from odradek.broker.security.acl.bindings import (
 )
 from odradek.broker.security.authorization import ResourceType
 from odradek.controller.zk.change_listener import ChangeListener
-from odradek.controller.zk.ops import Code, Create, Delete, Multi, SetData
+from odradek.controller.zk.ops import Code, Create, Delete, GetChildren, Multi, SetData
 from odradek.controller.zk.read_ahead import in_portions
 from odradek.controller.zk.reruns import Reruns
 from odradek.controller.zk.session import SessionExpiredError, SessionHandler, ZkError
@@ -156,9 +156,14 @@ class AclStore:
             listener.close()
 
     def patterns(self) -> list[Pattern]:
-        """Return all patterns that have entries."""
+        """Return ZooKeeper's patterns, and those whose removal may not have been announced. Raises `ZkError`."""
+        self._zk.sync()
+        kinds = [Pattern(code, "", kind) for kind in _ROOTS for code in TYPE_NAMES]
+        folders = [path_of(each).removesuffix("/") for each in kinds]
+        listings = self._zk.session.submit([GetChildren(each, watch=False) for each in folders])
+        found = zip(kinds, map(expect, listings, folders), strict=True)
         with self._lock:
-            return [pattern for pattern, (entries, _) in self._known.items() if entries]
+            return [*(kind._replace(name=name) for kind, each in found for name in each.children), *self._untold]
 
     def change(self, pattern: Pattern, change: Change) -> None:
         """Replace the entries of a pattern by what `change` makes of them; it may be asked several times.

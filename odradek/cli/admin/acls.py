@@ -216,10 +216,10 @@ def remove(bootstrap_server: str, force: bool, **options: Any) -> None:
             raise CommandError("nothing was removed; use --force to skip the confirmation", exit_code=130) from None
     with cluster(bootstrap_server) as client:
         results = delete_acls(client.call_any, filters)
-    _check((result.code, result.message) for result in results)
     removed = [rule for result in results for rule in result.deleted]
     for rule in removed:
         say(str(rule), **_facts(rule))
+    _check((result.code, result.message) for result in results)
     if is_outcome_unknown():
         line("No matching ACL is left, but it is unknown how many were removed.")
     else:

@@ -128,7 +128,7 @@ class AclDeletion(NamedTuple):
 
 
 def delete_acls(call: Callable[[Request], Any], filters: Sequence[DeleteAclsFilter]) -> list[AclDeletion]:
-    """Delete the ACLs that match each filter, among those that the broker behind `call` knows."""
+    """Delete the ACLs that match each filter."""
     found = []
     for result in call(DeleteAclsRequest(filters=list(filters))).filter_results:
         failed = next((each for each in (result, *result.matching_acls) if each.error_code), result)

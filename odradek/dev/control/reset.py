@@ -95,14 +95,8 @@ def _replace_acls(client: ClusterClient, clock: Clock, initial: list[AclCreation
         responses = (client.call_broker(each, request) for each in client.brokers())
         return all(sum(len(each.acls) for each in response.resources) == count for response in responses)
 
-    def delete_all() -> bool:
-        """Each broker deletes the ACLs that it knows, so that one that was created a moment ago is found."""
-        for each in client.brokers():
-            deletion = DeleteAclsRequest(filters=[DeleteAclsFilter(**_EVERY_ACL)])
-            _check(client.call_broker(each, deletion).filter_results, "ACLs")
-        return all_brokers_have(0)
-
-    _wait(delete_all, clock, "the ACLs were not removed")
+    _check(client.call_any(DeleteAclsRequest(filters=[DeleteAclsFilter(**_EVERY_ACL)])).filter_results, "ACLs")
+    _wait(lambda: all_brokers_have(0), clock, "the ACLs were not removed")
     if initial:
         _check(client.call_any(CreateAclsRequest(creations=initial)).results, "ACLs")
         _wait(lambda: all_brokers_have(len(initial)), clock, "the initial ACLs did not reach every broker")
