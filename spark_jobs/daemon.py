@@ -17,7 +17,7 @@ if __name__ == "__main__":
         "odradek.spark_jobs.connector.reading.stream",
         "odradek.spark_jobs.connector.reading.batch",
         "odradek.spark_jobs.connector.fetcher",
-        "odradek.spark_jobs.records.decoder",
+        "odradek.frames.records.decoder",
         "odradek.spark_jobs.connector.writing.sink",
         "odradek.spark_jobs.schemas.decoding",
     ):

@@ -11,6 +11,7 @@ import click
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
+from odradek.frames.schemas.decoding import asks_for_decimals
 from odradek.reporting.plurals import counted
 from odradek.spark_jobs.connector.cluster import ClusterMetadata, data_loss_reporter
 from odradek.spark_jobs.connector.offsets.position import INITIAL, Position
@@ -25,7 +26,6 @@ from odradek.spark_jobs.driver.session import Files
 from odradek.spark_jobs.jobs.table import ROLLBACK_ADVICE, checkpoint_name
 from odradek.spark_jobs.options.checks import OptionError
 from odradek.spark_jobs.options.read import ReadOptions
-from odradek.spark_jobs.schemas.decoding import asks_for_decimals
 from odradek.spark_jobs.schemas.outages import open_for_query
 from odradek.spark_jobs.spark_versions import ReadAllAvailable
 from odradek.spark_jobs.tables import schema as c

@@ -48,9 +48,10 @@ COVERED_BY = {
     "odradek/client/": f"{_HOUSE} unit/client own_client",
     "odradek/container/": f"{_HOUSE} unit/container",
     "odradek/dev/faults/": f"{_CHAOS} cluster/test_injected_faults.py",
+    "odradek/frames/": f"{_HOUSE} {_NAMES} unit/frames unit/spark_jobs",
     "odradek/pytest_plugin/": _CHAOS,
-    "odradek/schemas/": f"{_HOUSE} unit/schemas unit/spark_jobs",
-    "spark_jobs/": f"{_HOUSE} {_NAMES} unit/spark_jobs spark contract/test_spark_*.py",
+    "odradek/schemas/": f"{_HOUSE} unit/schemas unit/frames unit/spark_jobs",
+    "spark_jobs/": f"{_HOUSE} {_NAMES} unit/frames unit/spark_jobs spark contract/test_spark_*.py",
     "tests/golden/": ".",
     "tests/support/": ".",
     "timer/": f"{_HOUSE} unit/timer simulation",
@@ -61,7 +62,7 @@ A helper or a data file of other tests selects the nearest folder around it that
 """
 
 LONG_SUITES = {
-    "broker/ controller/ log/ network/ spark_jobs/ timer/ odradek/schemas/": "generated",
+    "broker/ controller/ log/ network/ spark_jobs/ timer/ odradek/frames/ odradek/schemas/": "generated",
     "broker/ controller/ log/ timer/": "cluster simulation",
     "broker/ network/": "contract",
     "controller/ broker/replication/ broker/coordinators/ broker/share_partitions/": "mixed campaign",
@@ -77,7 +78,7 @@ LONG_SUITES = {
     "examples/": "installation",
     "odradek/cli/": "clients operations",
     "odradek/registry/ odradek/schemas/ odradek/cli/schemas/": "registry",
-    "spark_jobs/ odradek/schemas/": "spark spark-tables spark-versions",
+    "spark_jobs/ odradek/frames/ odradek/schemas/": "spark spark-tables spark-versions",
     "spark_jobs/": "clients",
     "odradek/copying/ odradek/cluster_file/": "reference spark",
     "docker/ odradek/container/": "container docker migration",

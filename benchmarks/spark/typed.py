@@ -27,10 +27,11 @@ from pyspark.sql.protobuf.functions import from_protobuf, to_protobuf
 
 from benchmarks.spark import orders
 from benchmarks.spark.method import OURS, PARTITIONS, Bench, Row, discard, parser_of, run
+from odradek.frames.schemas.decoding import make_decoder
 from odradek.schemas.framing import frame_head
 from odradek.schemas.protobuf.files import files_of
 from odradek.spark_jobs.schemas import from_schema_registry, to_schema_registry
-from odradek.spark_jobs.schemas.decoding import make_decoder, spark_type
+from odradek.spark_jobs.schemas.decoding import spark_type
 from tests.reference.kafka import cache_folder
 from tests.spark import connector
 from tests.spark.apicurio import PLUGIN

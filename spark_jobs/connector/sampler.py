@@ -7,14 +7,14 @@ import logging
 from collections.abc import Mapping
 
 from odradek.client.fetcher import Fetcher, FetchSettings
+from odradek.frames.records.batch_table import scan_batches
+from odradek.frames.records.decoder import CorruptBatchError, Decoder, next_offset_after
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.spark_jobs.connector.offsets.planning import NO_END
 from odradek.spark_jobs.connector.offsets.sizes import Sample
 from odradek.spark_jobs.options.read import Partition
-from odradek.spark_jobs.records.batch_table import scan_batches
-from odradek.spark_jobs.records.decoder import CorruptBatchError, Decoder, next_offset_after
 from odradek.timer.clock import Clock
 
 logger = logging.getLogger("spark_jobs.connector.sampler")

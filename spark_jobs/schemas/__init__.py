@@ -68,8 +68,9 @@ def from_schema_registry(
     """
     from pyspark.sql import functions as f
 
+    from odradek.frames.schemas.decoding import asks_for_decimals, reader_schema
     from odradek.spark_jobs.connector.patches.threads import write_from_any_thread
-    from odradek.spark_jobs.schemas.decoding import DEAD_LETTER, Decode, asks_for_decimals, reader_schema
+    from odradek.spark_jobs.schemas.decoding import DEAD_LETTER, Decode
     from odradek.spark_jobs.schemas.originals import ORIGINALS, with_originals
 
     options = _letter_options(mode, dead_letter)
@@ -141,11 +142,11 @@ def to_schema_registry(
     """
     from pyspark.sql.types import BinaryType
 
+    from odradek.frames.schemas.encoding.choice import Choice
     from odradek.spark_jobs.connector.patches.stream_start import check_streams_at_start
     from odradek.spark_jobs.connector.patches.threads import write_from_any_thread
-    from odradek.spark_jobs.schemas.encoding.choice import Choice, column_type
-    from odradek.spark_jobs.schemas.encoding.encoder import Encode, warn_of_nulls
-    from odradek.spark_jobs.schemas.encoding.headers import encoded_part, without_schema_header
+    from odradek.spark_jobs.schemas.encoding import Encode, column_type, warn_of_nulls
+    from odradek.spark_jobs.schemas.headers import encoded_part, without_schema_header
 
     options, target = _letter_options(mode, dead_letter), into or column
     choice = Choice(subject, str(version), schema_id, schema, format, register, message)
@@ -186,7 +187,8 @@ def decode_column(
     ``-key``. ``client`` takes ``user``, ``password``, ``ca``, ``timeout_ms``, ``outage_timeout_ms``, ``cache_size``
     and ``context``. These and the other arguments, the types and the errors are those of `from_schema_registry`.
     """
-    from odradek.spark_jobs.schemas.decoding import Decode, asks_for_decimals, reader_schema
+    from odradek.frames.schemas.decoding import asks_for_decimals, reader_schema
+    from odradek.spark_jobs.schemas.decoding import Decode
     from odradek.spark_jobs.schemas.outages import open_for_query
 
     _check_expression("decode_column", "from_schema_registry", data, mode)
@@ -225,8 +227,8 @@ def encode_column(
     import pyarrow as pa
     from pyspark.sql.types import BinaryType
 
-    from odradek.spark_jobs.schemas.encoding.choice import CheckingEncode, Choice
-    from odradek.spark_jobs.schemas.encoding.encoder import warn_of_nulls
+    from odradek.frames.schemas.encoding.choice import Choice
+    from odradek.spark_jobs.schemas.encoding import CheckingEncode, warn_of_nulls
     from odradek.spark_jobs.schemas.outages import open_for_query
 
     _check_expression("encode_column", "to_schema_registry", data, mode)

@@ -20,14 +20,15 @@ import pyarrow.compute as pc
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
+from odradek.frames.schemas.decoders import Decoder
+from odradek.frames.schemas.decoding import with_headers
+from odradek.frames.schemas.framing import frames_of
 from odradek.schemas.errors import MissingPackageError, RegistryError, UnknownSchemaError, UnsupportedSchemaError
 from odradek.schemas.framing import frame_head
 from odradek.schemas.registry.client import PROTOBUF, Registry, Schema
 from odradek.spark_jobs.connector.reading.tasks import read_range
 from odradek.spark_jobs.options.read import ReadOptions
-from odradek.spark_jobs.schemas.decoders import Decoder
-from odradek.spark_jobs.schemas.decoding import NULL, Decode, spark_type, with_headers
-from odradek.spark_jobs.schemas.framing import frames_of
+from odradek.spark_jobs.schemas.decoding import NULL, Decode, spark_type
 from odradek.spark_jobs.spark_versions import arrow_type
 from odradek.spark_jobs.tables import schema as c
 from odradek.spark_jobs.tables.columns import widening as w

@@ -24,6 +24,7 @@ PACKAGES = (
     "client",
     "cluster_file",
     "copying",
+    "frames",
     "log",
     "network",
     "platform",

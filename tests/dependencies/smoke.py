@@ -24,7 +24,7 @@ from tests.support.codec_cases import record_values
 from tests.support.commands import run
 from tests.support.zookeeper import zookeeper_client
 from tests.support.zookeeper_servers import zookeeper_server
-from tests.unit.spark_jobs.schemas.test_decoders import decode, framed
+from tests.unit.frames.schemas.test_decoders import decode, framed
 
 # Imported fixtures are named again as arguments.
 # ruff: noqa: F811

@@ -2,9 +2,9 @@
 
 _SMOKE = "tests/dependencies/smoke.py"
 _CODECS = "tests/unit/log/records/compression/test_codec_properties.py"
-_SCHEMAS = "tests/unit/spark_jobs/schemas/test_decoders.py"
+_SCHEMAS = "tests/unit/frames/schemas/test_decoders.py"
 _JSON_SCHEMAS = "tests/registry/formats/test_json_schema.py"
-_COLUMNS = "tests/unit/spark_jobs/records/test_codecs.py"
+_COLUMNS = "tests/unit/frames/records/test_codecs.py"
 
 SUITE = {
     "kazoo": [_SMOKE],
@@ -38,7 +38,7 @@ SUITE = {
     "protobuf": [_SCHEMAS],
     "grpcio-tools": [_SCHEMAS],
     "fastjsonschema": [_SCHEMAS, _SMOKE],
-    "googleapis-common-protos": ["tests/unit/spark_jobs/schemas/test_protobuf_imports.py"],
+    "googleapis-common-protos": ["tests/unit/frames/schemas/test_protobuf_imports.py"],
     "jsonschema": [_JSON_SCHEMAS],
     "referencing": [_JSON_SCHEMAS],
     "aiohttp": ["tests/registry/test_rest.py"],

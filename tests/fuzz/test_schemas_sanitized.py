@@ -13,7 +13,7 @@ from tests.support.prerequisites import require
 
 pytestmark = pytest.mark.long
 
-LOOPS = "odradek/spark_jobs/schemas/columnar/payload_loops"
+LOOPS = "odradek/frames/schemas/columnar/payload_loops"
 FILES = {path: text for path, text in loop_sources().items() if path.startswith(LOOPS) or "slices_in_c" in path}
 PROGRAM = """
 import sys

@@ -8,10 +8,10 @@ import pytest
 from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.serialization import SerializationContext
 
+from odradek.frames.schemas.encoding.derived import derived_schema
 from odradek.schemas.errors import UnsupportedSchemaError
 from odradek.schemas.framing import frame_head
 from odradek.spark_jobs.schemas import from_schema_registry, to_schema_registry
-from odradek.spark_jobs.schemas.encoding.derived import derived_schema
 from tests.spark.test_typed_writes import SMALL, chosen, deserializer, sink
 from tests.spark.topics import fill, in_order, make_topic, reader, stored_batches
 

@@ -14,12 +14,12 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import json_format, message_factory
 from pyspark.sql import Observation
 
+from odradek.frames.schemas.encoding.choice import Choice
 from odradek.schemas.errors import RegistryError, UnsupportedSchemaError
 from odradek.schemas.protobuf.schema import compile_schema
 from odradek.schemas.registry.client import HttpRegistry
 from odradek.spark_jobs.options.checks import OptionError
 from odradek.spark_jobs.schemas import from_schema_registry, to_schema_registry
-from odradek.spark_jobs.schemas.encoding.choice import Choice
 from tests.spark.topics import fill, in_order, make_topic, reader
 
 AT = datetime(2026, 1, 2, 3, 4, 5, 6, tzinfo=UTC)

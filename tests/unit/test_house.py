@@ -44,15 +44,17 @@ BELOW: dict[str, tuple[str, ...]] = {
     "odradek.schemas": (*_BASE, "network"),
     "broker": (*_LIBRARIES, "controller"),
     "odradek.cluster_file": _LIBRARIES,
+    "odradek.frames": _LIBRARIES,
     "odradek.copying": (*_LIBRARIES, "odradek.cluster_file"),
     "odradek.remote_restore": (*_LIBRARIES, "odradek.copying"),
-    "spark_jobs": (*_LIBRARIES, "odradek.cluster_file", "odradek.copying"),
+    "spark_jobs": (*_LIBRARIES, "odradek.cluster_file", "odradek.copying", "odradek.frames"),
     "odradek.registry": _LIBRARIES,
     "odradek.dev": _DAEMON,
     "odradek.processes": _DAEMON,
     "odradek.cli": (
         *_DAEMON,
         "odradek.copying",
+        "odradek.frames",
         "odradek.remote_restore",
         "spark_jobs",
         "odradek.registry",
@@ -60,7 +62,7 @@ BELOW: dict[str, tuple[str, ...]] = {
         "odradek.processes",
     ),
     "odradek.container": (*_DAEMON, "odradek.processes", "odradek.cli"),
-    "odradek": (*_DAEMON, "odradek.dev", "odradek.cli"),
+    "odradek": (*_DAEMON, "odradek.frames", "odradek.dev", "odradek.cli"),
     "odradek.testing": (*_DAEMON, "odradek.dev", "odradek.container", "odradek"),
 }
 """What each layer may import. `odradek` stands for the rest: `Cluster`, the pytest plugin and `__main__`."""

@@ -16,6 +16,9 @@ from pathlib import Path
 import numpy as np
 import pyarrow as pa
 
+from odradek.frames.records import batch_table
+from odradek.frames.records.columns import Int64s
+from odradek.frames.records.decoder import CONTROL, TRANSACTIONAL, CorruptBatchError, Decoder, is_abort
 from odradek.log.directory.processes import process_directories
 from odradek.log.errors import LogError
 from odradek.log.files.checkpoint import LOG_START_OFFSET_CHECKPOINT, OffsetCheckpoint
@@ -29,9 +32,6 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.spark_jobs.connector.offsets.open_transactions import warn_of
 from odradek.spark_jobs.connector.reading.pushdown import Bounds
 from odradek.spark_jobs.options.locations import local_path
-from odradek.spark_jobs.records import batch_table
-from odradek.spark_jobs.records.columns import Int64s
-from odradek.spark_jobs.records.decoder import CONTROL, TRANSACTIONAL, CorruptBatchError, Decoder, is_abort
 from odradek.spark_jobs.workers.task import task
 
 logger = logging.getLogger("spark_jobs.connector.reading.segment_files")

@@ -118,9 +118,9 @@ def fetch_rows(
     cluster: ClusterMetadata | WithoutBrokers, options: ReadOptions, task: RangePartition
 ) -> Iterator[pa.RecordBatch]:
     """The records of a range as Arrow batches."""
+    from odradek.frames.records.decoder import Decoder, next_offset_after
     from odradek.spark_jobs.connector.cluster import ClusterMetadata, data_loss_reporter
     from odradek.spark_jobs.connector.fetcher import PartitionFetcher
-    from odradek.spark_jobs.records.decoder import Decoder, next_offset_after
     from odradek.timer.clock import SystemClock
 
     range_ = task.range

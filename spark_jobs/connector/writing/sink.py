@@ -20,6 +20,8 @@ from pyspark import TaskContext
 from pyspark.sql.types import StructType
 
 from odradek.client.transaction import TransactionError
+from odradek.frames.records.encoder import Columns, Headers, RowError, Slices, encode_batches
+from odradek.frames.records.timestamps import HEADER, in_headers
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.platform.chance import SystemChance
@@ -35,8 +37,6 @@ from odradek.spark_jobs.connector.writing.tally import Tallies, columns_of, rows
 from odradek.spark_jobs.connector.writing.unfinished import ENDED_OPTION, RECORD_OPTION, Unfinished, new_token
 from odradek.spark_jobs.options.checks import OptionError
 from odradek.spark_jobs.options.write import WriteOptions
-from odradek.spark_jobs.records.encoder import Columns, Headers, RowError, Slices, encode_batches
-from odradek.spark_jobs.records.timestamps import HEADER, in_headers
 from odradek.spark_jobs.spark_versions import DataSourceArrowWriter, DataSourceStreamArrowWriter, WriterCommitMessage
 from odradek.spark_jobs.workers.contact import Contact
 from odradek.spark_jobs.workers.garbage import freeze_imports

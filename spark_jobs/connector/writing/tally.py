@@ -11,7 +11,7 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
-from odradek.spark_jobs.records.encoder import Headers, RowError, Slices
+from odradek.frames.records.encoder import Headers, RowError, Slices
 
 Hashes = npt.NDArray[np.uint64]
 

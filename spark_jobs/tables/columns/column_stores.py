@@ -16,12 +16,12 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from odradek.frames.schemas.columnar import arrays
+from odradek.frames.schemas.columnar.nodes import NoProgramError
+from odradek.frames.schemas.json_schema.shapes import as_text
+from odradek.frames.schemas.shapes import ARRAY, MAP, RECORD, SCALAR, Branch, Shape
 from odradek.schemas.exact import json_double
 from odradek.schemas.json_schema.digits import parse_with_digits
-from odradek.spark_jobs.schemas.columnar import arrays
-from odradek.spark_jobs.schemas.columnar.nodes import NoProgramError
-from odradek.spark_jobs.schemas.json_schema.shapes import as_text
-from odradek.spark_jobs.schemas.shapes import ARRAY, MAP, RECORD, SCALAR, Branch, Shape
 from odradek.spark_jobs.tables.columns.layout import ITEM
 from odradek.spark_jobs.tables.columns.stores import ByBranch, ItemsConverter, Path, RecordConverter, Routed, Store
 

@@ -8,14 +8,14 @@ from typing import Any, Protocol, TypeVar, cast
 
 import pyarrow as pa
 
+from odradek.frames.schemas.columnar.nodes import NoProgramError
+from odradek.frames.schemas.columnar.program import Program
+from odradek.frames.schemas.decoders import Decoder
+from odradek.frames.schemas.json_schema.decoder import JsonDecoder
+from odradek.frames.schemas.shapes import Shape
 from odradek.schemas.errors import RecordError, UnsupportedSchemaError
 from odradek.schemas.registry.client import Schema
-from odradek.spark_jobs.schemas.columnar.nodes import NoProgramError
-from odradek.spark_jobs.schemas.columnar.program import Program
-from odradek.spark_jobs.schemas.decoders import Decoder
 from odradek.spark_jobs.schemas.decoding import Decode
-from odradek.spark_jobs.schemas.json_schema.decoder import JsonDecoder
-from odradek.spark_jobs.schemas.shapes import Shape
 from odradek.spark_jobs.tables.columns.column_stores import for_arrays
 from odradek.spark_jobs.tables.columns.layout import Column, Layout
 from odradek.spark_jobs.tables.columns.placement import place

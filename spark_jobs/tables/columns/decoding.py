@@ -15,6 +15,7 @@ import pyarrow as pa
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
+from odradek.frames.schemas.decoding import make_decoder
 from odradek.schemas.avro.schema import parse_avro
 from odradek.schemas.avro.tree import avro_type
 from odradek.schemas.errors import MissingPackageError, UnknownSchemaError, UnsupportedSchemaError
@@ -23,7 +24,7 @@ from odradek.schemas.identity import HEAD_SIZES, HEADER_NAMES, invalid_header, s
 from odradek.schemas.protobuf.schema import chosen_message, compile_schema
 from odradek.schemas.registry.client import JSON, PROTOBUF, FolderRegistry, Registry, Schema
 from odradek.schemas.registry.lookups import for_one_batch
-from odradek.spark_jobs.schemas.decoding import ERROR, NULL, Decode, make_decoder, spark_type
+from odradek.spark_jobs.schemas.decoding import ERROR, NULL, Decode, spark_type
 from odradek.spark_jobs.tables.columns.decoder import DecodeForTable, grown, placed
 from odradek.spark_jobs.tables.columns.layout import Column, Layout
 from odradek.spark_jobs.tables.schema import SCHEMA_COLUMNS, SchemaConflictError, value_columns

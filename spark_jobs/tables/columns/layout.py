@@ -18,8 +18,8 @@ import pyarrow as pa
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
+from odradek.frames.schemas.shapes import ARRAY, MAP, RECORD, SCALAR, TIMESTAMP
 from odradek.schemas.registry.client import PROTOBUF, Schema
-from odradek.spark_jobs.schemas.shapes import ARRAY, MAP, RECORD, SCALAR, TIMESTAMP
 from odradek.spark_jobs.tables.formats.table import Table
 from odradek.spark_jobs.tables.schema import RECORD as _RECORD_COLUMNS
 from odradek.spark_jobs.tables.schema import RESERVED, SCHEMA_COLUMNS, SchemaConflictError, merged, value_columns

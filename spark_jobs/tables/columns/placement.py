@@ -13,9 +13,9 @@ from dataclasses import dataclass, field, replace
 
 import pyarrow as pa
 
+from odradek.frames.schemas.json_schema.shapes import as_text
+from odradek.frames.schemas.shapes import ARRAY, JSON_TEXT, MAP, RECORD, SCALAR, Branch, Shape
 from odradek.spark_jobs.schemas.decoding import spark_type
-from odradek.spark_jobs.schemas.json_schema.shapes import as_text
-from odradek.spark_jobs.schemas.shapes import ARRAY, JSON_TEXT, MAP, RECORD, SCALAR, Branch, Shape
 from odradek.spark_jobs.tables.columns.layout import ITEM, Column
 from odradek.spark_jobs.tables.columns.scalars import DIGITS, Conversion, are_related, conversion, stored
 from odradek.spark_jobs.tables.columns.stores import (

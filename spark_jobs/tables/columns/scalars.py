@@ -9,9 +9,9 @@ from typing import Any, NamedTuple
 
 import pyarrow as pa
 
+from odradek.frames.schemas.shapes import TIMESTAMP
 from odradek.schemas.decimals import MAX_PRECISION
 from odradek.schemas.exact import json_double, to_decimal
-from odradek.spark_jobs.schemas.shapes import TIMESTAMP
 
 Convert = Callable[[Any], Any]
 MISFIT: Any = object()

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from odradek.spark_jobs.schemas.shapes import ARRAY, FieldError, Shape
+from odradek.frames.schemas.shapes import ARRAY, FieldError, Shape
 from odradek.spark_jobs.tables.columns.layout import ITEM
 from odradek.spark_jobs.tables.columns.scalars import MISFIT, Conversion, Convert
 

@@ -14,8 +14,8 @@ import pyarrow as pa
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
+from odradek.frames.schemas.shapes import RECORD, SCALAR
 from odradek.spark_jobs.schemas.decoding import spark_type
-from odradek.spark_jobs.schemas.shapes import RECORD, SCALAR
 from odradek.spark_jobs.tables import schema as c
 from odradek.spark_jobs.tables.columns.layout import Column, Layout
 from odradek.spark_jobs.tables.columns.placement import NULL, type_name

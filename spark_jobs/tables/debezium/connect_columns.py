@@ -15,9 +15,9 @@ from typing import Any
 
 import pyarrow as pa
 
+from odradek.frames.schemas.shapes import ARRAY, MAP, RECORD, SCALAR, Branch, Shape
 from odradek.schemas.avro.scalars import MAX_DECIMAL_DIGITS
 from odradek.schemas.decimals import MAX_PRECISION, unscaled_decimal
-from odradek.spark_jobs.schemas.shapes import ARRAY, MAP, RECORD, SCALAR, Branch, Shape
 from odradek.spark_jobs.tables.columns.scalars import DIGITS
 from odradek.spark_jobs.tables.debezium.connect_schemas import DECIMAL, PRECISION, ConnectSchema
 

@@ -19,12 +19,12 @@ from pyspark.sql import Window
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
+from odradek.frames.schemas.shapes import RECORD, Branch, Shape
 from odradek.reporting.plurals import counted
 from odradek.schemas.errors import RecordError
 from odradek.schemas.identity import Headers
 from odradek.spark_jobs.driver.session import Files, say
 from odradek.spark_jobs.schemas.decoding import ERROR, spark_type
-from odradek.spark_jobs.schemas.shapes import RECORD, Branch, Shape
 from odradek.spark_jobs.tables import schema as c
 from odradek.spark_jobs.tables.columns.decoding import DECODED, Group, undecoded
 from odradek.spark_jobs.tables.columns.layout import Column, Layout, layout_of

@@ -10,7 +10,7 @@ from typing import Any
 
 from pyspark.sql import functions as f
 
-from odradek.spark_jobs.records.timestamps import milliseconds_sql
+from odradek.frames.records.timestamps import milliseconds_sql
 from odradek.spark_jobs.tables import schema as c
 from odradek.spark_jobs.tables.formats.upsert import Matching, detached, latest
 from odradek.spark_jobs.tables.keys.memory import REMEMBER_MS, Memory

@@ -20,6 +20,7 @@ from pyspark.sql import functions as f
 from odradek.client.admin.configs import TOPIC_RESOURCE, alter_configs, describe_configs
 from odradek.client.producer import ProduceError
 from odradek.client.transaction import TransactionError
+from odradek.frames.records.timestamps import milliseconds_sql
 from odradek.log.records.compression.codecs import Codec
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
@@ -34,7 +35,6 @@ from odradek.spark_jobs.driver.session import say
 from odradek.spark_jobs.options.connection import connection_options
 from odradek.spark_jobs.options.read import ReadOptions
 from odradek.spark_jobs.options.write import WriteOptions
-from odradek.spark_jobs.records.timestamps import milliseconds_sql
 from odradek.spark_jobs.schemas.decoding import ERROR
 from odradek.spark_jobs.tables.progress import log_edges, read_ranges, retained
 from odradek.spark_jobs.workers.task import task

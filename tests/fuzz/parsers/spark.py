@@ -10,14 +10,14 @@ from confluent_kafka.schema_registry.common.serde import SchemaId
 from kafka.partitioner.default import murmur2
 from kafka.record import MemoryRecords
 
+from odradek.frames.records.columns import HEADERS_TYPE
+from odradek.frames.records.decoder import Decoder
+from odradek.frames.records.encoder import Columns, Headers, Slices, encode_batches
+from odradek.frames.schemas.framing import frames_of
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import ControlType, control_type_of, iter_records
 from odradek.schemas.framing import FrameError, message_path
 from odradek.schemas.identity import Guid
-from odradek.spark_jobs.records.columns import HEADERS_TYPE
-from odradek.spark_jobs.records.decoder import Decoder
-from odradek.spark_jobs.records.encoder import Columns, Headers, Slices, encode_batches
-from odradek.spark_jobs.schemas.framing import frames_of
 from tests.fuzz.parsers import stored
 
 END = 2**40

@@ -13,6 +13,7 @@ from odradek.broker.monitoring.telemetry.otlp import OtlpError
 from odradek.broker.security import principal_mapping
 from odradek.broker.security.sasl import kerberos_rules
 from odradek.controller.zk.embedded.protocol.jute import JuteError
+from odradek.frames.records.decoder import CorruptBatchError
 from odradek.log.errors import CorruptCheckpointError, CorruptSnapshotError, LogError
 from odradek.network.inputs.java_regex import PatternError
 from odradek.network.protocol.errors import ProtocolError
@@ -22,7 +23,6 @@ from odradek.network.sasl.oauthbearer import parse_initial
 from odradek.network.tls.certificates import CertificateError, distinguished_name
 from odradek.network.tls.stores import JksError
 from odradek.schemas.framing import FrameError
-from odradek.spark_jobs.records.decoder import CorruptBatchError
 from tests.fuzz.parsers import console, spark, stored, telemetry, texts, tls, wire
 from tests.fuzz.parsers.harness import Target
 from tests.fuzz.parsers.state_targets import STATE_TARGETS

@@ -7,11 +7,11 @@ from unittest import mock
 
 import pyarrow as pa
 
+from odradek.frames.schemas.avro import plan as avro_plan
+from odradek.frames.schemas.columnar import payload_loops, program
 from odradek.schemas.errors import UnsupportedSchemaError
 from odradek.schemas.framing import frame_head
 from odradek.schemas.registry.client import FolderRegistry, Schema
-from odradek.spark_jobs.schemas.avro import plan as avro_plan
-from odradek.spark_jobs.schemas.columnar import payload_loops, program
 from odradek.spark_jobs.schemas.decoding import NULL, Decode
 from odradek.spark_jobs.tables.columns.decoder import DecodeForTable
 from odradek.spark_jobs.tables.columns.layout import Column

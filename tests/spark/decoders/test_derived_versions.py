@@ -18,15 +18,15 @@ import pytest
 from fastavro.read import SchemaResolutionError
 from google.protobuf import message_factory
 
+from odradek.frames.schemas.encoding.choice import Choice, _versions
+from odradek.frames.schemas.encoding.derived import derived_schema, next_schema
+from odradek.frames.schemas.encoding.derived.earlier import Earlier
+from odradek.frames.schemas.encoding.encoder import encode
 from odradek.registry.formats.operations import changed_meanings
 from odradek.registry.formats.values import Source
 from odradek.schemas.errors import RegistryError, UnsupportedSchemaError
 from odradek.schemas.protobuf.schema import compile_schema
 from odradek.schemas.registry.client import AVRO, JSON, PROTOBUF, FolderRegistry, Schema
-from odradek.spark_jobs.schemas.encoding.choice import Choice, _versions
-from odradek.spark_jobs.schemas.encoding.derived import derived_schema, next_schema
-from odradek.spark_jobs.schemas.encoding.derived.earlier import Earlier
-from odradek.spark_jobs.schemas.encoding.encoder import encode
 
 AT, INSTANT = datetime(2026, 1, 2, 3, 4, 5, 6000, tzinfo=UTC), pa.timestamp("us", tz="UTC")
 CENTS, FINER = pa.decimal128(10, 2), pa.decimal128(14, 4)

@@ -6,11 +6,11 @@ from collections import Counter
 import pyarrow as pa
 import pytest
 
+from odradek.frames.schemas.encoding.encoder import encode
 from odradek.schemas.errors import UnsupportedSchemaError
 from odradek.schemas.framing import frame_head
 from odradek.schemas.registry.client import FolderRegistry, Schema
 from odradek.spark_jobs.schemas.decoding import NULL, Decode
-from odradek.spark_jobs.schemas.encoding.encoder import encode
 from tests.spark.decoders.compare import FORMATS, RowByRow, _exact
 
 

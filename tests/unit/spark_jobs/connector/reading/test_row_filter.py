@@ -13,10 +13,10 @@ from hypothesis import strategies as st
 datasource = pytest.importorskip("pyspark.sql.datasource")
 pa = pytest.importorskip("pyarrow")
 
+from odradek.frames.records.columns import arrow_schema  # noqa: E402
 from odradek.spark_jobs.connector.offsets.planning import Range  # noqa: E402
 from odradek.spark_jobs.connector.reading.pushdown import Bounds, PushFilters  # noqa: E402
 from odradek.spark_jobs.connector.reading.row_filter import RowFilter, holds, is_supported  # noqa: E402
-from odradek.spark_jobs.records.columns import arrow_schema  # noqa: E402
 from tests import sized  # noqa: E402
 from tests.unit.spark_jobs.made_up import MadeUpCluster  # noqa: E402
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from odradek.frames.records.decoder import CorruptBatchError
 from odradek.log.producers.entry import ProducerStateEntry
 from odradek.log.producers.snapshot import encode_snapshot, snapshot_name
 from odradek.log.records.batch_reader import read_batches
@@ -24,7 +25,6 @@ from odradek.spark_jobs.connector.reading.segment_files import (
     read_piece,
     segments_of,
 )
-from odradek.spark_jobs.records.decoder import CorruptBatchError
 from tests.support.batches import build_batch
 
 GOLDEN = Path(__file__).resolve().parents[4] / "golden" / "log"

@@ -13,15 +13,15 @@ pytest.importorskip("pyspark.sql.datasource")
 from pyspark.sql.types import StructType
 
 from odradek.client.outgoing import Batch
+from odradek.frames.records.columns import HEADERS_TYPE, timestamps
+from odradek.frames.records.encoder import RowError, encode_batches
+from odradek.frames.records.timestamps import with_header
 from odradek.spark_jobs.connector.writing.sink import OdradekWriter, _Spread
 from odradek.spark_jobs.options.checks import OptionError
 from odradek.spark_jobs.options.read import Partition
 from odradek.spark_jobs.options.write import WriteOptions
-from odradek.spark_jobs.records.columns import HEADERS_TYPE, timestamps
-from odradek.spark_jobs.records.encoder import RowError, encode_batches
-from odradek.spark_jobs.records.timestamps import with_header
 from odradek.spark_jobs.source import OdradekDataSource
-from tests.unit.spark_jobs.records.test_encoder import records_of
+from tests.unit.frames.records.test_encoder import records_of
 
 BASE = {"kafka.bootstrap.servers": "h:1"}
 

@@ -15,9 +15,10 @@ from confluent_kafka.serialization import SerializationContext
 from google.protobuf import json_format, message_factory
 from pyspark.sql import types as t
 
+from odradek.frames.schemas.decoding import make_decoder
 from odradek.schemas.protobuf.schema import compile_schema
 from odradek.schemas.registry.client import AVRO, JSON, PROTOBUF, FolderRegistry, Schema
-from odradek.spark_jobs.schemas.decoding import NULL, Decode, make_decoder, spark_type
+from odradek.spark_jobs.schemas.decoding import NULL, Decode, spark_type
 from odradek.spark_jobs.tables.columns.decoder import DecodeForTable, grown
 from odradek.spark_jobs.tables.columns.layout import Layout
 from odradek.spark_jobs.tables.schema import SchemaConflictError, merged, value_columns
