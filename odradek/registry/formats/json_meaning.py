@@ -9,7 +9,7 @@ from odradek.registry.formats.json_rules import pointer_step
 from odradek.registry.formats.json_schema import JsonSchema
 from odradek.registry.formats.json_values import branches
 from odradek.registry.formats.values import Reason
-from odradek.schemas.json_schema.nodes import Node
+from odradek.schemas.json_schema.form import Node
 
 
 def changes(reader: JsonSchema, writer: JsonSchema) -> Iterator[Reason]:

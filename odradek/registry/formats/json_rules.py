@@ -16,7 +16,8 @@ from odradek.registry.formats import json_values as values
 from odradek.registry.formats.json_schema import JsonSchema
 from odradek.registry.formats.json_values import Parts, flattened
 from odradek.registry.formats.values import Reason, below
-from odradek.schemas.json_schema.nodes import Node, hashable
+from odradek.schemas.json_schema.form import Node
+from odradek.schemas.json_schema.nodes import hashable
 
 _SIZES = {"string": "Length", "array": "Items", "object": "Properties"}
 _OTHER_THAN = "odradek:otherThan"

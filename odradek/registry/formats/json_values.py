@@ -10,7 +10,8 @@ import re
 from collections.abc import Callable, Iterable
 from typing import Any, TypeAlias
 
-from odradek.schemas.json_schema.nodes import Node, hashable
+from odradek.schemas.json_schema.form import Node
+from odradek.schemas.json_schema.nodes import hashable
 from odradek.schemas.json_schema.patterns import python_pattern
 from odradek.schemas.json_schema.validation import FullValidator
 

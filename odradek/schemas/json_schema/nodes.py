@@ -14,18 +14,15 @@ from collections.abc import Callable, Iterable
 from decimal import Decimal
 from fractions import Fraction
 from graphlib import CycleError, TopologicalSorter
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 import jsonschema
 import referencing
 import referencing.jsonschema
 from referencing.exceptions import Unresolvable
 
+from odradek.schemas.json_schema.form import NOTHING, Node
 from odradek.schemas.json_schema.references import ONLY_LOCAL_REFERENCES
-
-Node: TypeAlias = dict[str, Any]
-
-NOTHING: Node = {"enum": []}
 
 _VALUES = {
     "enum", "multipleOf", "minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "minLength", "maxLength",

@@ -13,7 +13,7 @@ from odradek.schemas.errors import UnsupportedSchemaError, missing
 from odradek.schemas.registry.client import Schema
 
 if TYPE_CHECKING:
-    from odradek.schemas.json_schema.nodes import Node
+    from odradek.schemas.json_schema.form import Node
 
 Validate = Callable[[Any], Any]
 

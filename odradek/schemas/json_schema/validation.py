@@ -17,7 +17,8 @@ import fastjsonschema
 import jsonschema
 
 from odradek.schemas.json_schema.costs import limited, linear
-from odradek.schemas.json_schema.nodes import NOTHING, Node, Translation, children, mapped
+from odradek.schemas.json_schema.form import NOTHING, Node
+from odradek.schemas.json_schema.nodes import Translation, children, mapped
 from odradek.schemas.json_schema.patterns import python_pattern
 
 _DRAFT_7 = "http://json-schema.org/draft-07/schema#"

@@ -24,7 +24,7 @@ from odradek.frames.schemas.json_schema.readers import ArrayReader, MapReader, R
 from odradek.frames.schemas.json_schema.shapes import as_text
 from odradek.frames.schemas.shapes import FieldError
 from odradek.schemas.json_schema.digits import finite_number
-from odradek.schemas.json_schema.nodes import Node
+from odradek.schemas.json_schema.form import Node
 from odradek.schemas.json_schema.translations import kept_validator, translation
 from odradek.schemas.json_schema.validation import matcher, translated
 from odradek.schemas.registry.client import Schema

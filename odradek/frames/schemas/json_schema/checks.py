@@ -18,7 +18,7 @@ import pyarrow.compute as pc
 
 from odradek.frames.schemas.columnar import arrays
 from odradek.schemas.json_schema.costs import linear
-from odradek.schemas.json_schema.nodes import NOTHING, Node
+from odradek.schemas.json_schema.form import NOTHING, Node
 from odradek.schemas.json_schema.patterns import python_pattern
 
 

@@ -19,7 +19,7 @@ from odradek.frames.schemas.json_schema.checks import IN_LOOP, Checks, Kind, key
 from odradek.frames.schemas.json_schema.readers import ArrayReader, MapReader, Reader, RecordReader
 from odradek.frames.schemas.json_schema.shapes import UNSIGNED, as_text
 from odradek.schemas.json_schema.digits import parse_with_digits
-from odradek.schemas.json_schema.nodes import Node
+from odradek.schemas.json_schema.form import Node
 
 _SCALARS = {
     pa.string(): (Kind.STRING,),
