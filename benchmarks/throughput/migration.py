@@ -20,7 +20,7 @@ from benchmarks.method.commands import add_tree_option, odradek, trees_of
 from benchmarks.method.rounds import Found, Workloads, parser_of, report, run_rounds
 from benchmarks.method.targets import CLOCK, cpu_seconds, start_zookeeper
 from benchmarks.method.warm_up import NO_WARM_UP
-from odradek.client.admin.origins import Origin, write_origins
+from odradek.client.admin.origins import write_origins
 from odradek.client.groups.offsets import end_offsets
 from odradek.copying.copier.appender import PieceAppender
 from odradek.copying.copier.sides import Piece
@@ -28,6 +28,7 @@ from odradek.dev.zookeeper.apache import find_java
 from odradek.log.records.record import BatchBuilder
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError
+from odradek.network.protocol.origin_tags import Filling
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.platform.children.child import ManagedProcess
 from tests.applications.packages import jars
@@ -83,7 +84,7 @@ def _load(cluster: Cluster, backlog: Backlog) -> int:
     per_piece = max(1, _PIECE_BYTES // len(unnumbered))
     cluster.create_topic(_TOPIC, partitions=backlog.partitions)
     with cluster.client() as client:
-        write_origins(client, {_TOPIC: Origin(ZERO_UUID)})
+        write_origins(client, {_TOPIC: Filling(ZERO_UUID)})
         appender = PieceAppender(client)
         for part in (bases[at : at + per_piece] for at in range(0, len(bases), per_piece)):
             data = bytearray().join(base.to_bytes(8) + unnumbered for base in part)

@@ -11,14 +11,15 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from odradek.controller.topic_names import INTERNAL_TOPICS
 from odradek.controller.zk.znodes.configs import ConfigConflictError, without_conflict
 from odradek.controller.zk.znodes.origins import OriginChange, read_origin_znodes, write_origin_znodes
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.origin_tags import ORIGINAL, Origin
+from odradek.network.protocol.origin_tags import ORIGINAL, Closed, Filling, Gapped, Opened, Origin, Original
 from odradek.platform.traced_lock import TracedLock
 
 if TYPE_CHECKING:
@@ -29,37 +30,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("broker.admin.origins")
 
 _NO_COPY, _FILLING, _OPEN, _CLOSED = "is no copy", "is being filled", "is open to producers", "is closed"
-
-
-def _only_successor_differs(present: Origin, wanted: Origin) -> bool:
-    return present._replace(successor=wanted.successor) == wanted
-
-
-def _ends_the_move(present: Origin, wanted: Origin) -> bool:
-    return present._replace(is_early=False) == wanted
-
-
-def _has_same_origin(present: Origin, wanted: Origin) -> bool:
-    return present.topic_id == wanted.topic_id
-
-
-def _always(_present: Origin, wanted: Origin) -> bool:
-    return True
-
-
-_CHANGES: Final[Mapping[tuple[str, str], Callable[[Origin, Origin], bool]]] = {
-    (_NO_COPY, _FILLING): _always,
-    (_NO_COPY, _CLOSED): _only_successor_differs,
-    (_FILLING, _NO_COPY): _always,
-    (_FILLING, _FILLING): _has_same_origin,
-    (_FILLING, _OPEN): _has_same_origin,
-    (_OPEN, _OPEN): _ends_the_move,
-    (_OPEN, _CLOSED): _only_successor_differs,
-    (_CLOSED, _NO_COPY): _only_successor_differs,
-    (_CLOSED, _OPEN): _only_successor_differs,
-    (_CLOSED, _FILLING): _always,
-}
-"""The changes of state that are allowed, each with its condition."""
+_STATES: Final = {Original: _NO_COPY, Filling: _FILLING, Gapped: _FILLING, Opened: _OPEN, Closed: _CLOSED}
 _REFUSALS: Final = {
     _NO_COPY: "is not being filled",
     _FILLING: "is being filled from another topic",
@@ -89,8 +60,8 @@ class OriginAdmin:
             found = read_origin_znodes(self._zk, topics)
             for topic in topics:
                 origin = found[topic].origin if topic in found else ORIGINAL
-                if origin.is_filling or origin.ends:
-                    self._copies[topic] = None if origin.is_filling else origin.new_starts or origin.ends
+                if origin.is_filling or origin.opened:
+                    self._copies[topic] = origin.opened.first_new if origin.opened else None
                 else:
                     self._copies.pop(topic, None)
                 if not origin.is_open:
@@ -115,12 +86,12 @@ class OriginAdmin:
                 with partition.lock:
                     pass
 
-    def write(self, origins: Mapping[str, Origin | None], states: dict[str, str]) -> dict[str, ApiError]:
+    def write(self, origins: Mapping[str, Origin], states: dict[str, str]) -> dict[str, ApiError]:
         """Change the origins of topics, with a fixed number of round trips to ZooKeeper. Returns the refusals.
 
         `states` gets the new state of each topic that has changed its state, in words.
         """
-        left = {topic: origin or ORIGINAL for topic, origin in origins.items()}
+        left = origins
         refusals: dict[str, ApiError] = {}
 
         def attempt() -> None:
@@ -151,12 +122,13 @@ class OriginAdmin:
                 refusals[topic] = ApiError(ErrorCode.UNSUPPORTED_VERSION, message)
             elif wanted == present:
                 continue
-            elif refusal := _refusal(present, wanted):
-                refusals[topic] = ApiError(ErrorCode.INVALID_REQUEST, f"The topic '{topic}' {refusal}")
+            elif not _may_become(present, wanted):
+                message = f"The topic '{topic}' {_refusal(present, wanted)}"
+                refusals[topic] = ApiError(ErrorCode.INVALID_REQUEST, message)
             else:
                 changes.append(OriginChange(topic, topic_id, None if wanted == ORIGINAL else wanted, stored.get(topic)))
-                if _state(wanted) != _state(present):
-                    news[topic] = _OPEN if wanted.is_open else _state(wanted)
+                if (state := _STATES[type(wanted)]) != _STATES[type(present)]:
+                    news[topic] = _OPEN if wanted.is_open else state
         conflicts = write_origin_znodes(self._zk, changes)
         for topic in sorted(news.keys() - conflicts):
             logger.info("topic %s %s", topic, news[topic])
@@ -164,15 +136,21 @@ class OriginAdmin:
         return conflicts
 
 
-def _state(origin: Origin) -> str:
-    if origin.is_open:
-        return _NO_COPY if origin == ORIGINAL else _OPEN
-    return _CLOSED if origin.is_closed else _FILLING
+def _may_become(present: Origin, wanted: Origin) -> bool:
+    """The table at the top of this module."""
+    match present, wanted:
+        case (Original() | Closed(), Filling() | Gapped()) | (Filling() | Gapped(), Original()):
+            return True
+        case Filling() | Gapped(), Filling() | Gapped() | Opened():
+            return wanted.topic_id == present.topic_id
+        case (Original() | Opened() as state, Closed(before)) | (Closed(before), Original() | Opened() as state):
+            return state == before
+        case Opened() as opened, Opened():
+            return wanted == replace(opened, is_early=False)
+    return False
 
 
-def _refusal(present: Origin, wanted: Origin) -> str | None:
-    """Why a topic's origin may not change in this way."""
-    if wanted.is_closed and (present.is_filling or wanted.is_filling):
+def _refusal(present: Origin, wanted: Origin) -> str:
+    if wanted.is_closed and present.is_filling:
         return "cannot be closed while it is being filled"
-    condition = _CHANGES.get((_state(present), _state(wanted)))
-    return None if condition is not None and condition(present, wanted) else _REFUSALS[_state(present)]
+    return _REFUSALS[_STATES[type(present)]]

@@ -14,8 +14,10 @@ continue, as `FILL_PREFIX`, and any number of batches with their own offsets.
 from __future__ import annotations
 
 import struct
-from typing import Final, NamedTuple
+from dataclasses import KW_ONLY, dataclass
+from typing import ClassVar, Final, NamedTuple, TypeAlias
 
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.fields import array, boolean, int16, int64, string, uuid
 from odradek.network.protocol.message import Message, Struct
 from odradek.network.protocol.uuids import ZERO_UUID
@@ -32,55 +34,117 @@ class Ancestor(NamedTuple):
     ends: tuple[int, ...]
 
 
-class Origin(NamedTuple):
-    """The topic of which a topic is a copy at the same offsets, and whether it takes the records of producers."""
+class _State:
+    """What can be asked of a topic in any state. `broker/admin/origins.py` has the changes between the states."""
+
+    @property
+    def is_filling(self) -> bool:
+        return isinstance(self, Filling | Gapped)
+
+    @property
+    def is_closed(self) -> bool:
+        return isinstance(self, Closed)
+
+    @property
+    def is_open(self) -> bool:
+        """Whether it takes the records of producers."""
+        return isinstance(self, Original | Opened)
+
+    @property
+    def opened(self) -> Opened | None:
+        """How a copy was opened, even if it has been closed since."""
+        state = self.before if isinstance(self, Closed) else self
+        return state if isinstance(state, Opened) else None
+
+
+@dataclass(frozen=True)
+class Original(_State):
+    """A topic that is no copy. No origin is stored for it."""
+
+    history: tuple[Ancestor, ...] = ()
+    """Only in a run of a backup: what the saved topic had in common with other topics."""
+    topic_id: ClassVar[bytes] = ZERO_UUID
+
+
+@dataclass(frozen=True)
+class Filling(_State):
+    """A copy of the topic with `topic_id`, at the same offsets. It takes only the batches of a copier."""
 
     topic_id: bytes
-    """`ZERO_UUID` for a closed topic that is no copy."""
-    ends: tuple[int, ...] | None = None
-    """Each partition's end offset when the copy was opened to producers. None while it is being filled."""
+    _: KW_ONLY
     complete_ms: int = 0
     """A time at which the copy lacked nothing of its origin, or had not begun."""
     checked_ends: tuple[int, ...] = ()
-    """While it is being filled, for each partition: 0, or an offset below which only markers and aborted records follow
-    the copy's end. It is empty if all would be 0."""
+    """For each partition: 0, or an offset below which only markers and aborted records follow the copy's end. It is
+    empty if all would be 0."""
+    history: tuple[Ancestor, ...] = ()
+    """What the topic has in common with other topics than its origin, the latest first."""
+
+
+@dataclass(frozen=True)
+class Opened(_State):
+    """A copy of the topic with `topic_id` that has been opened to producers."""
+
+    topic_id: bytes
+    ends: tuple[int, ...]
+    """The offsets below which its partitions have the origin's records."""
+    _: KW_ONLY
+    complete_ms: int = 0
+    """A time at which the copy lacked nothing of its origin."""
     may_lack: bool = False
     """Whether the origin may have had records beyond `ends`, as after a restore or the loss of the source."""
     new_starts: tuple[int, ...] = ()
     """The offsets at which new records begin, if a gap lies between `ends` and those."""
     earlier: tuple[Ancestor, ...] = ()
     """What the topic had in common with other topics before this copy, the latest first."""
-    successor: bytes | None = None
-    """For a closed topic, the id of the topic that takes the records of its producers instead."""
     is_early: bool = False
     """Whether it was opened before the end of a whole cluster's move. Brokers of 0.13.0 forget this."""
 
     @property
-    def is_filling(self) -> bool:
-        return self.ends is None
+    def history(self) -> tuple[Ancestor, ...]:
+        """All that the topic is known to have in common with others, the latest first. An id occurs only once."""
+        return Ancestor(self.topic_id, self.ends), *(each for each in self.earlier if each.topic_id != self.topic_id)
 
     @property
-    def is_closed(self) -> bool:
-        return self.successor is not None
+    def first_new(self) -> tuple[int, ...]:
+        """The offsets of the first records that producers write."""
+        return self.new_starts or self.ends
+
+
+@dataclass(frozen=True)
+class Gapped(_State):
+    """A complete copy whose gap is being written. It still refuses producers, and can only be opened as `planned`."""
+
+    planned: Opened
 
     @property
-    def is_open(self) -> bool:
-        return not (self.is_filling or self.is_closed)
+    def topic_id(self) -> bytes:
+        return self.planned.topic_id
 
     @property
     def history(self) -> tuple[Ancestor, ...]:
-        """All that the topic is known to have in common with others, the latest first. An id occurs only once."""
-        if not self.ends:
-            return self.earlier
-        return Ancestor(self.topic_id, self.ends), *(each for each in self.earlier if each.topic_id != self.topic_id)
-
-    def end_of(self, partition: int) -> int:
-        """The offset below which a partition has the origin's records. It is 0 for one that was added later."""
-        return self.ends[partition] if self.ends is not None and partition < len(self.ends) else 0
+        return self.planned.earlier
 
 
-ORIGINAL: Final = Origin(ZERO_UUID, ())
-"""Stands for the origin of a topic that is no copy. It is stored only with a `successor`."""
+@dataclass(frozen=True)
+class Closed(_State):
+    """A topic that refuses records, because the topic with the id `successor` takes them instead."""
+
+    before: Original | Opened
+    successor: bytes
+
+    @property
+    def topic_id(self) -> bytes:
+        return self.before.topic_id
+
+    @property
+    def history(self) -> tuple[Ancestor, ...]:
+        return self.before.history
+
+
+Origin: TypeAlias = Original | Filling | Gapped | Opened | Closed
+"""A topic's state. Each has the `topic_id` of which it is a copy, or `ZERO_UUID`, and a `history`."""
+ORIGINAL: Final = Original()
 
 
 class TopicAncestor(Struct):
@@ -89,6 +153,8 @@ class TopicAncestor(Struct):
 
 
 class TopicOrigin(Struct):
+    """An `Origin` as messages and znodes have it. `ends` is null while it is being filled, and empty for no copy."""
+
     topic: str = string()
     error_code: int = int16()
     error_message: str | None = string(nullable="0+", default=None)
@@ -105,32 +171,55 @@ class TopicOrigin(Struct):
 
     @classmethod
     def of(cls, topic: str, origin: Origin | None) -> TopicOrigin:
-        if origin is None:
-            return cls(topic=topic)
-        found = cls(topic=topic, is_copy=True, origin_id=origin.topic_id, complete_ms=origin.complete_ms)
-        found.checked_ends, found.new_starts = list(origin.checked_ends), list(origin.new_starts)
-        found.earlier = [TopicAncestor(topic_id=each.topic_id, ends=list(each.ends)) for each in origin.earlier]
-        found.may_lack, found.successor = origin.may_lack, origin.successor or ZERO_UUID
-        found.is_early = origin.is_early
-        if origin.ends is not None:
-            found.ends = list(origin.ends)
+        """Return the fields that stand for a state."""
+        match origin:
+            case None:
+                return cls(topic=topic)
+            case Closed(before, successor):
+                found = cls.of(topic, before)
+                found.successor = successor
+            case Gapped(planned):
+                found = cls.of(topic, planned)
+                found.ends, found.checked_ends = cls().ends, list(planned.ends)
+            case Original():
+                found = cls(topic=topic, is_copy=True, ends=[])
+            case Filling():
+                found = cls._of_copy(topic, origin, origin.history)
+                found.checked_ends = list(origin.checked_ends)
+            case Opened():
+                found = cls._of_copy(topic, origin, origin.earlier)
+                found.ends, found.new_starts = list(origin.ends), list(origin.new_starts)
+                found.may_lack, found.is_early = origin.may_lack, origin.is_early
         return found
 
-    def to_origin(self) -> Origin | None:
-        """None for a topic that is no copy, and is not closed."""
+    @classmethod
+    def _of_copy(cls, topic: str, origin: Filling | Opened, earlier: tuple[Ancestor, ...]) -> TopicOrigin:
+        listed = [TopicAncestor(topic_id=each.topic_id, ends=list(each.ends)) for each in earlier]
+        return cls(topic=topic, is_copy=True, origin_id=origin.topic_id, complete_ms=origin.complete_ms, earlier=listed)
+
+    def to_origin(self) -> Origin:
+        """Return the state that the fields stand for. Raises ApiError if there is none."""
         if not self.is_copy:
-            return None
-        return Origin(
+            return ORIGINAL
+        earlier = tuple(Ancestor(each.topic_id, tuple(each.ends)) for each in self.earlier)
+        opened = Opened(
             self.origin_id,
-            None if self.ends is None else tuple(self.ends),
-            self.complete_ms,
-            tuple(self.checked_ends),
-            self.may_lack,
-            tuple(self.new_starts),
-            tuple(Ancestor(each.topic_id, tuple(each.ends)) for each in self.earlier),
-            None if self.successor == ZERO_UUID else self.successor,
-            self.is_early,
+            tuple(self.checked_ends if self.ends is None else self.ends),
+            complete_ms=self.complete_ms,
+            may_lack=self.may_lack,
+            new_starts=tuple(self.new_starts),
+            earlier=earlier,
+            is_early=self.is_early,
         )
+        if self.ends is not None:
+            state = opened if opened.ends else ORIGINAL
+            return state if self.successor == ZERO_UUID else Closed(state, self.successor)
+        if self.successor != ZERO_UUID:
+            message = f"The topic '{self.topic}' cannot be closed while it is being filled"
+            raise ApiError(ErrorCode.INVALID_REQUEST, message)
+        if self.new_starts:
+            return Gapped(opened)
+        return Filling(self.origin_id, complete_ms=self.complete_ms, checked_ends=opened.ends, history=earlier)
 
 
 class TopicOrigins(Message, flexible=0):

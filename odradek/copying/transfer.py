@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from odradek.client.admin.origins import Origin, require_filling
+from odradek.client.admin.origins import require_filling
 from odradek.cluster_file.edits import Drift, Edit, Site
 from odradek.cluster_file.model import TopicSpec
 from odradek.cluster_file.rollout import OvertakenError
@@ -19,17 +19,17 @@ from odradek.copying.copier.marks import Opening, mark_empty, note_progress, ope
 from odradek.copying.copier.rounds import Copier, CopyProgress
 from odradek.copying.copier.sides import Source, SourceTopic
 from odradek.copying.groups import FAILURES, Group, Positions, reason_of, set_positions
-from odradek.copying.inventory.checks import Refusals, check_cluster, check_registry, rollout_of
+from odradek.copying.inventory.checks import check_cluster, check_registry, rollout_of
 from odradek.copying.inventory.comparison import compare
 from odradek.copying.inventory.model import Inventory
-from odradek.copying.inventory.plan import Plan, Standing, Terms
+from odradek.copying.inventory.plan import Findings, Plan, Request, Standing
 from odradek.copying.inventory.reading import as_target, read_progress, with_definitions
 from odradek.copying.markers import commit_write_markers
 from odradek.copying.selection import Selection
 from odradek.copying.subjects import Subjects, import_subjects, read_subjects
 from odradek.copying.topics import create_copy
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.network.protocol.origin_tags import Filling, Opened
 from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.timer.clock import pause
 
@@ -56,14 +56,18 @@ class Transfer:
     """
 
     def __init__(
-        self, client: ClusterClient, registry: RegistryAdmin | None, terms: Terms, audience: Audience, throttle: int = 0
+        self,
+        client: ClusterClient,
+        registry: RegistryAdmin | None,
+        request: Request,
+        audience: Audience,
+        throttle: int = 0,
     ) -> None:
-        require_filling(client, [Origin(ZERO_UUID, may_lack=True)])
-        self.client, self.terms, self.audience, self.throttle = client, terms, audience, throttle
+        require_filling(client)
+        self.client, self.request, self.audience, self.throttle = client, request, audience, throttle
         self._registry = registry
         self._site = Site(client, adds_only=True)
-        self.refusals = Refusals()
-        self.committed: dict[Group, Positions] = {}
+        self.findings = Findings()
         self.recreated: set[str] = set()
         """The topics that a copier has deleted and created again."""
         self._specs: Mapping[str, TopicSpec] = {}
@@ -74,33 +78,28 @@ class Transfer:
 
     def read_target(self, wanted: Inventory, selection: Selection | None = None) -> Inventory:
         """Read the inventory of the target, with the selected topics or else with the wanted ones."""
-        names = frozenset(map(self.terms.name_of, wanted.topics))
+        names = frozenset(map(self.request.name_of, wanted.topics))
         found = read_progress(self.client, selection or Selection(names))
         found = as_target(with_definitions(found, self.client, lambda _: None), self.client, names)
         if self._registry and wanted.subjects:
             self._held = read_subjects(self._registry, known=self._held)
         return replace(found, subjects=self._held)
 
-    def current_terms(self) -> Terms:
-        """Return the terms with all that has been found and done so far."""
-        refusals = self.refusals
-        return replace(self.terms, failed=refusals.failed, left_out=refusals.left_out, committed=self.committed)
-
     def plan(self, wanted: Inventory, present: Inventory) -> Plan:
         """Compare, and have the target check each change. What it refuses is not in the plan."""
         while True:
-            plan = compare(wanted, present, self.current_terms())
+            plan = compare(wanted, present, self.request, self.findings)
             found = check_cluster(self._site, plan)
             if self._registry and plan.subjects and plan.subjects != self._imported and not found.failed:
                 found.failed |= check_registry(self._registry, plan, plan.subjects)
-            if not found.failed and found.left_out.keys() <= self.refusals.left_out.keys():
+            if not found.failed and found.left_out.keys() <= self.findings.left_out.keys():
                 return plan
             self.fail(found.failed)
-            self.refusals.left_out |= found.left_out
+            self.findings.left_out |= found.left_out
 
     def fail(self, failures: Mapping[str, str]) -> None:
         """Give these topics nothing more."""
-        self.refusals.failed |= failures
+        self.findings.failed |= failures
 
     def confirm(self, plan: Plan, also: Iterable[Drift] = ()) -> None:
         """Name the differences that stay, and ask for the risky changes and these others unless they are accepted."""
@@ -117,17 +116,17 @@ class Transfer:
         self._specs = plan.specs
         sources, marks = {}, {}
         for name in plan.topics_that_are(Standing.MISSING, Standing.EMPTY, Standing.FILLING):
-            theirs, here = plan.wanted.topics[name], self.terms.name_of(name)
+            theirs, here = plan.wanted.topics[name], self.request.name_of(name)
             if plan.standings[name] is not Standing.FILLING or not any(plan.present.topics[here].written):
                 sources[here] = name
                 # What counts for a copy's tombstones is the time of what it is made from, and not today's.
-                marks[here] = Origin(theirs.topic_id, None, plan.wanted.taken_ms, earlier=theirs.origin.history)
+                marks[here] = Filling(theirs.topic_id, complete_ms=plan.wanted.taken_ms, history=theirs.origin.history)
         new = {here: each for here, each in marks.items() if plan.standings[sources[here]] is not Standing.FILLING}
-        if not self.terms.is_move:
+        if not self.request.is_move:
             note_progress(self.client, {here: each for here, each in marks.items() if here not in new})
         if failures := mark_empty(self.client, new):
             self.fail({sources[here]: reason for here, reason in failures.items()})
-            plan = compare(plan.wanted, plan.present, self.current_terms())
+            plan = compare(plan.wanted, plan.present, self.request, self.findings)
         self._define(plan)
         return plan
 
@@ -135,7 +134,7 @@ class Transfer:
         """Return a copier to the target. The topics must have been prepared."""
         return Copier(
             source,
-            ClusterTarget(self.client, self.client.clock, self._create_again, self.terms.names),
+            ClusterTarget(self.client, self.client.clock, self._create_again, self.request.names),
             self.client.clock,
             names,
             bytes_per_second=self.throttle,
@@ -148,16 +147,16 @@ class Transfer:
         problems = []
         for group, changes in positions.items():
             try:
-                set_positions(self.client, group, changes, is_reset=self.terms.opens)
-                self.committed[group] = self.committed.get(group, {}) | changes
+                set_positions(self.client, group, changes, is_reset=self.request.opens)
+                self.findings.committed[group] = self.findings.committed.get(group, {}) | changes
             except FAILURES as error:
                 problems.append(f"the target refuses the positions of group {group.name}: {reason_of(error)}")
-                self.refusals.left_out["positions", group.name, ""] = problems[-1]
+                self.findings.left_out["positions", group.name, ""] = problems[-1]
         return problems
 
     def bring_markers(self, plan: Plan) -> list[str]:
         """Commit the markers of Spark's writes in the admitted topics. Returns what the target refuses."""
-        names = (plan.admitted - self.terms.names.keys()) & plan.present.topics.keys()
+        names = (plan.admitted - self.request.names.keys()) & plan.present.topics.keys()
         ids = {name: plan.present.topics[name].topic_id for name in names}
         return [f"cannot commit {each}" for each in commit_write_markers(self.client, plan.wanted.markers, ids)]
 
@@ -179,12 +178,18 @@ class Transfer:
         """Open the topics in which the last comparison has found no difference. Returns why the others are not open."""
         openings, sources, now_ms = {}, {}, self.client.clock.wall_ms()
         for name in sorted(plan.admitted - plan.differences.keys()):
-            theirs, here = plan.wanted.topics[name], self.terms.name_of(name)
+            theirs, here = plan.wanted.topics[name], self.request.name_of(name)
             ours, sources[here] = plan.present.topics[here], name
-            earlier = opened_history(ours.origin, ours.topic_id, theirs.ends, theirs.origin.history)
-            complete_ms = min(now_ms, plan.wanted.taken_ms)
-            origin = Origin(theirs.topic_id, theirs.ends, complete_ms, (), may_lack, theirs.new_starts, earlier)
-            openings[here] = Opening(origin._replace(is_early=is_early), ours.written)
+            origin = Opened(
+                theirs.topic_id,
+                theirs.ends,
+                complete_ms=min(now_ms, plan.wanted.taken_ms),
+                may_lack=may_lack,
+                new_starts=theirs.new_starts,
+                earlier=opened_history(ours.origin, ours.topic_id, theirs.ends, theirs.origin.history),
+                is_early=is_early,
+            )
+            openings[here] = Opening(origin, ours.written)
         failures = {sources[here]: reason for here, reason in open_copies(self.client, openings).items()}
         return plan.refused | plan.differences | failures
 
@@ -201,9 +206,10 @@ class Transfer:
         if has_gap:  # one batch will stand for the last offsets and the gap
             ids = {name: topic.topic_id for name, topic in copier.topics.items()}
             checked = {
-                name: Origin(it, None, plan.wanted.taken_ms, copier.checked_ends(name)) for name, it in ids.items()
+                name: Filling(it, complete_ms=plan.wanted.taken_ms, checked_ends=copier.checked_ends(name))
+                for name, it in ids.items()
             }
-            note_progress(self.client, {self.terms.name_of(name): each for name, each in checked.items()})
+            note_progress(self.client, {self.request.name_of(name): each for name, each in checked.items()})
         return self.open(self.settle(plan.wanted), may_lack=True, is_early=True)
 
     def _create(self, plan: Plan) -> Plan:
@@ -236,5 +242,5 @@ class Transfer:
     def _create_again(self, topic: SourceTopic) -> None:
         spec = self._specs[topic.name]
         self.recreated.add(topic.name)
-        name = self.terms.name_of(topic.name)
+        name = self.request.name_of(topic.name)
         create_copy(self.client, name, len(topic.ends), spec.replication_factor or 1, spec.configs or {})

@@ -27,7 +27,7 @@ from odradek.spark_jobs.workers.contact import Contact
 from odradek.timer.clock import Clock, SystemClock, pause
 
 if TYPE_CHECKING:
-    from odradek.client.admin.origins import Origin
+    from odradek.network.protocol.origin_tags import Origin
 
 # How long offsets are asked for while partitions change their leader, by default.
 _MOVE_BACKOFF_MS = 100

@@ -16,16 +16,14 @@ import functools
 import logging
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
+from odradek.network.protocol.origin_tags import Closed, Opened, Origin
 from odradek.spark_jobs.connector.cluster import DataLossError
 from odradek.spark_jobs.connector.offsets.planning import Offsets
 from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.connector.offsets.resolve import TopicMetadata
 from odradek.spark_jobs.options.read import Ahead, Partition, ReadOptions
-
-if TYPE_CHECKING:
-    from odradek.client.admin.origins import Origin
 
 logger = logging.getLogger("spark_jobs.connector.copies")
 
@@ -86,7 +84,7 @@ def warn_of_untracked(offsets: Offsets, origins: Mapping[str, Origin]) -> None:
     """Warn if a query that never stores topic ids may be ahead of a copy. It may as well have read on in it."""
     for topic, origin in sorted(origins.items()):
         own = {each: at for each, at in sorted(offsets.items()) if each[0] == topic}
-        if doubt := _doubt(topic, own, origin):
+        if origin.opened and (doubt := _doubt(topic, own, origin.opened)):
             logger.warning("%s. If it has, it skips new records; continuing because ids are not tracked", doubt)
 
 
@@ -94,8 +92,9 @@ def past_gaps(offsets: Offsets, origins: Mapping[str, Origin]) -> dict[Partition
     """Return the offsets, with the start of the new records in place of those that lie in a copy's gap."""
     found = dict(offsets)
     for topic, origin in origins.items():
-        for number, start in enumerate(origin.new_starts):
-            if origin.end_of(number) <= found.get((topic, number), start) < start:
+        gaps = zip(origin.opened.ends, origin.opened.first_new, strict=True) if origin.opened else ()
+        for number, (end, start) in enumerate(gaps):
+            if end <= found.get((topic, number), start) < start:
                 found[topic, number] = start
     return found
 
@@ -108,7 +107,7 @@ def _from_ancestor(
         raise _being_filled(topic)
     ends = _common_ends(origin, topic_id)
     ahead = None if ends is None else _first_ahead(own, ends)
-    if origin.is_closed and (ahead or (ends is None and origin.successor == topic_id)):
+    if isinstance(origin, Closed) and (ahead or (ends is None and origin.successor == topic_id)):
         raise DataLossError(
             f"topic {topic} is closed in this cluster, and the query has read on in another; start it with the "
             "brokers of the cluster that serves the topic now"
@@ -131,12 +130,12 @@ def _from_unknown(
     topic: str, own: Offsets, metadata: CopyMetadata, origin: Origin, options: ReadOptions
 ) -> dict[Partition, int] | None:
     """Return where offsets without a topic id continue in the copy. None if there is no reason to doubt them."""
-    if origin.ends is None:
+    if origin.is_filling:
         existing = [each for each in metadata.partitions(options, tolerate_missing=True) if each in own]
         if any(own[each] > end for each, end in metadata.log_ends(existing).items()):
             raise _being_filled(topic)
         return None
-    if not (doubt := _doubt(topic, own, origin)):
+    if origin.opened is None or not (doubt := _doubt(topic, own, origin.opened)):
         return None
     if options.ahead_of_copy is Ahead.FAIL:
         advice = (
@@ -144,13 +143,13 @@ def _from_unknown(
             f"with the copy's new records. If it has read the copy since, {_KEEP} for one run"
         )
         raise _refusal(f"{doubt}. {advice}", options)
-    return dict(own) if options.ahead_of_copy is Ahead.KEEP else _cut(own, origin.ends)
+    return dict(own) if options.ahead_of_copy is Ahead.KEEP else _cut(own, origin.opened.ends)
 
 
-def _doubt(topic: str, own: Offsets, origin: Origin) -> str | None:
+def _doubt(topic: str, own: Offsets, origin: Opened) -> str | None:
     """Say why offsets without a topic id may be those of lost records. An offset in a gap skips nothing."""
-    starts = origin.new_starts or origin.ends
-    if not origin.may_lack or starts is None or not (ahead := _first_ahead(own, starts)):
+    starts = origin.first_new
+    if not origin.may_lack or not (ahead := _first_ahead(own, starts)):
         return None
     return (
         f"the query may be ahead of the restored or migrated topic {topic}: it has read {topic}-{ahead[1]} up to "

@@ -17,13 +17,13 @@ import confluent_kafka
 import kafka as kafka_python
 import pytest
 
-from odradek.client.admin.origins import Origin
 from odradek.copying.copier.cluster_source import ClusterSource
 from odradek.copying.copier.cluster_target import ClusterTarget
 from odradek.copying.copier.marks import Opening, open_copies
 from odradek.copying.copier.rounds import Copier
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.stored_checks import gap_batch, is_gap
+from odradek.network.protocol.origin_tags import Opened
 from tests.cluster.test_repairs import flip
 from tests.reference import kafka, kraft
 from tests.support import kafka4, share_consumers, tiering, wire
@@ -120,7 +120,7 @@ def copy(cluster, name):
         copier.catch_up(closing=True)
         assert not copier.failures
         ends = (copier.ends[source, 0],)
-        assert not open_copies(client, {name + "-copy": Opening(Origin(copier.topics[source].topic_id, ends), ends)})
+        assert not open_copies(client, {name + "-copy": Opening(Opened(copier.topics[source].topic_id, ends), ends)})
     return ends[0]
 
 

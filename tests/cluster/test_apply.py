@@ -4,8 +4,9 @@ import json
 
 import pytest
 
-from odradek.client.admin.origins import Origin, write_origin
+from odradek.client.admin.origins import write_origin
 from odradek.network.client.connection_pool import ConnectionPool
+from odradek.network.protocol.origin_tags import Filling, Opened
 from tests.support.cluster_files import RISKY, guarded
 from tests.support.polling import eventually
 from tests.support.terminals import Output, running_command, terminal
@@ -489,9 +490,9 @@ class TestOnOdradek(OnEveryBroker):
         root.ensure("topics: {restored: {partitions: 2, configs: {retention.ms: -1}}}")
         text = "topics: {restored: {partitions: 1, configs: {retention.ms: 1h}}, beside: }"
         with site.cluster.client() as client:
-            write_origin(client, "restored", Origin(b"x" * 16, None, 0))
+            write_origin(client, "restored", Filling(b"x" * 16))
             assert "topic restored and its schemas are skipped" in root.ensure(text).err
-            write_origin(client, "restored", Origin(b"x" * 16, (0, 0), 0))
+            write_origin(client, "restored", Opened(b"x" * 16, (0, 0)))
         assert root.changes(text.replace("partitions: 1,", "")) == [("restored", "retention.ms", "-1", "1h", True)]
 
     def test_a_person_at_a_terminal_confirms_risky_changes(self, root):

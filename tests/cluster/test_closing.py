@@ -2,17 +2,18 @@
 
 import os
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
 import pytest
 from confluent_kafka import KafkaException
 
-from odradek.client.admin.origins import Origin, read_origins, require_filling, settled_ends, write_origins
+from odradek.client.admin.origins import read_origins, require_filling, settled_ends, write_origins
 from odradek.client.errors import CommandError
 from odradek.log.records.record import iter_records
 from odradek.log.records.stored_checks import gap_batch
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode as E
-from odradek.network.protocol.origin_tags import ORIGINAL, Ancestor
+from odradek.network.protocol.origin_tags import ORIGINAL, Ancestor, Closed, Filling, Gapped, Opened
 from tests.support import kafka4, wire
 from tests.support.cluster import ROOT, running_cluster
 from tests.support.filling import ORIGIN_ID, copied, fetched_batches, fill, set_origin
@@ -25,7 +26,7 @@ from tests.support.replication import leader_of, wait_in_sync
 from tests.support.transactions import transactional_producer
 
 SUCCESSOR, OTHER = b"s" * 16, b"o" * 16
-CLOSED = ORIGINAL._replace(successor=SUCCESSOR)
+CLOSED = Closed(ORIGINAL, SUCCESSOR)
 REFUSED = E.POLICY_VIOLATION
 
 
@@ -48,19 +49,20 @@ def write(broker, topic, **options):
 
 
 def test_the_table_of_changes(cluster):
-    topic, filling, opened = cluster.create_topic(), Origin(ORIGIN_ID), Origin(ORIGIN_ID, (0,), may_lack=True)
-    closed, again = opened._replace(successor=SUCCESSOR), Origin(OTHER, earlier=(Ancestor(ORIGIN_ID, (0,)),))
+    topic, filling, opened = cluster.create_topic(), Filling(ORIGIN_ID), Opened(ORIGIN_ID, (0,), may_lack=True)
+    closed, again = Closed(opened, SUCCESSOR), Filling(OTHER, history=(Ancestor(ORIGIN_ID, (0,)),))
+    longer, whole = replace(opened, ends=(1,)), replace(opened, may_lack=False)
     steps = [
-        (CLOSED, [CLOSED._replace(successor=OTHER), opened, filling._replace(successor=SUCCESSOR)]),
+        (CLOSED, [Closed(ORIGINAL, OTHER), opened, Closed(filling, SUCCESSOR)]),
         (None, [closed, opened]),
         (CLOSED, []),
         (filling, [CLOSED, closed, again]),
-        (opened, [None, filling, CLOSED, closed._replace(ends=(1,)), closed._replace(may_lack=False)]),
-        (closed, [None, closed._replace(successor=OTHER), opened._replace(ends=(1,))]),
+        (opened, [None, filling, CLOSED, Closed(longer, SUCCESSOR), Closed(whole, SUCCESSOR)]),
+        (closed, [None, Closed(opened, OTHER), longer]),
         (opened, []),
         (closed, []),
         (again, []),
-        (again._replace(ends=(0,)), []),
+        (Opened(OTHER, (0,), earlier=again.history), []),
     ]
     with cluster.client() as client:
         for origin, refused in steps:
@@ -89,7 +91,7 @@ def test_it_refuses_producers_and_copiers_and_serves_consumers(cluster):
     assert write(broker, topic).base_offset == 1
 
 
-@pytest.mark.parametrize("later", [CLOSED, Origin(ORIGIN_ID)], ids=["closed", "filling"])
+@pytest.mark.parametrize("later", [CLOSED, Filling(ORIGIN_ID)], ids=["closed", "filling"])
 def test_an_open_transaction_ends_and_no_later_marker_takes_an_offset(cluster, later):
     topic, other = cluster.create_topic(), cluster.create_topic()
     producer = transactional_producer(cluster.bootstrap, topic)
@@ -162,7 +164,7 @@ def test_a_copy_continues_a_compacted_log_with_transactions(cluster):
     eventually(lambda: settled(cluster, topic) == 12)
     batches = gap_batch(12, 14), copied(14, key=b"old", size=200), copied(15, key=b"new", size=200)
     assert fill(cluster, topic, 12, *batches).error_code == E.NONE
-    set_origin(cluster, topic, Origin(ORIGIN_ID, (16,)))
+    set_origin(cluster, topic, Opened(ORIGIN_ID, (16,)))
     producer.begin_transaction()
     producer.produce(topic, b"own", b"own")
     producer.commit_transaction(30)
@@ -234,12 +236,12 @@ def test_the_previous_release_gets_only_the_origins_that_it_keeps(make_cluster, 
     run_from(old, source_of(JOURNAL_RELEASE, tmp_path / "source"))
     old.start()
     cluster.wait_ready()
-    filling = Origin(ORIGIN_ID)
-    fields = {"may_lack": True}, {"new_starts": (1,)}, {"earlier": (Ancestor(OTHER, (0,)),)}
+    filling = Filling(ORIGIN_ID)
+    lacking, gapped = Opened(ORIGIN_ID, (0,), may_lack=True), Gapped(Opened(ORIGIN_ID, (0,), new_starts=(1,)))
     with cluster.client() as client:
-        for origin in (CLOSED, *(filling._replace(**each) for each in fields)):
-            with pytest.raises(CommandError, match=r"broker 1 runs Odradek 0\.13\.0"):
-                require_filling(client, [origin])
+        with pytest.raises(CommandError, match=r"broker 1 runs Odradek 0\.13\.0"):
+            require_filling(client)
+        for origin in (CLOSED, lacking, gapped, replace(filling, history=(Ancestor(OTHER, (0,)),))):
             with pytest.raises(CommandError, match=r"broker 1 runs Odradek 0\.13\.0"):
                 write_origins(client, {topic: origin})
         assert read_origins(client, [topic]) == {}

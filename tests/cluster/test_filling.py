@@ -6,14 +6,19 @@ import pytest
 from confluent_kafka import KafkaException
 
 from odradek.broker.security.authorization import Operation
-from odradek.client.admin.origins import Origin, read_origins, require_filling, write_origins
+from odradek.client.admin.origins import read_origins, require_filling, write_origins
 from odradek.client.errors import CommandError
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.stored_checks import gap_batch
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest
 from odradek.network.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
-from odradek.network.protocol.origin_tags import TopicOrigin, TopicOrigins
+from odradek.network.protocol.origin_tags import (
+    Filling,
+    Opened,
+    TopicOrigin,
+    TopicOrigins,
+)
 from odradek.network.protocol.replica_tags import carried, tags_of
 from tests.contract.test_acls import creation
 from tests.reference import kafka
@@ -93,11 +98,11 @@ def test_producers_are_refused_until_the_opening_and_copiers_after_it(cluster):
     refused = wire.produce(broker, topic, wire.batch([b"0"]))
     assert (refused.error_code, "is being filled" in refused.error_message) == (E.POLICY_VIOLATION, True)
     fill(cluster, topic, 0, copied(0), gap_batch(1, 3))
-    assert set_origin(cluster, topic, Origin(ORIGIN_ID, (3,))) is None
+    assert set_origin(cluster, topic, Opened(ORIGIN_ID, (3,))) is None
     assert fill(cluster, topic, 3, copied(3)).error_code == E.POLICY_VIOLATION
     assert wire.produce(broker, topic, wire.batch([b"3"])).base_offset == 3
     assert stored_offsets(broker, topic) == [0, 3]
-    assert origin_of(cluster, topic) == Origin(ORIGIN_ID, (3,))
+    assert origin_of(cluster, topic) == Opened(ORIGIN_ID, (3,))
 
 
 def test_no_gap_batch_is_alone_in_a_response_unless_it_leads_to_the_end(cluster):
@@ -124,8 +129,8 @@ def test_more_topics_than_fit_into_a_request_are_marked_and_read(cluster):
     topic = cluster.create_topic()
     names = [*(f"absent-{number}" for number in range(250)), topic]
     with cluster.client() as client:
-        assert write_origins(client, dict.fromkeys(names, Origin(ORIGIN_ID))).keys() == set(names[:-1])
-        assert read_origins(client, names) == {topic: Origin(ORIGIN_ID)}
+        assert write_origins(client, dict.fromkeys(names, Filling(ORIGIN_ID))).keys() == set(names[:-1])
+        assert read_origins(client, names) == {topic: Filling(ORIGIN_ID)}
 
 
 def test_a_refused_transaction_leaves_no_marker(cluster):
@@ -144,12 +149,12 @@ def test_a_refused_transaction_leaves_no_marker(cluster):
 
 
 def test_an_origin_changes_only_forwards_and_goes_with_its_topic(cluster):
-    topic, opened = cluster.create_topic(), Origin(ORIGIN_ID, (0,))
+    topic, opened = cluster.create_topic(), Opened(ORIGIN_ID, (0,))
     assert "is not being filled" in str(set_origin(cluster, topic, opened))
     set_origin(cluster, topic)
-    assert "from another topic" in str(set_origin(cluster, topic, Origin(bytes(16))))
+    assert "from another topic" in str(set_origin(cluster, topic, Filling(bytes(16))))
     assert [set_origin(cluster, topic, opened) for _ in range(2)] == [None, None]
-    for other in (None, Origin(ORIGIN_ID), Origin(ORIGIN_ID, (9,))):
+    for other in (None, Filling(ORIGIN_ID), Opened(ORIGIN_ID, (9,))):
         assert "has been opened" in str(set_origin(cluster, topic, other))
     assert set_origin(cluster, "__consumer_offsets").code == E.INVALID_TOPIC_EXCEPTION
     assert set_origin(cluster, "absent").code == E.UNKNOWN_TOPIC_OR_PARTITION
@@ -170,7 +175,7 @@ def test_marking_and_filling_need_alter_and_write_and_any_reader_learns_the_orig
     grants = [*rights.items(), ("127.0.1.5", Operation.ALTER), ("127.0.1.5", Operation.ALTER_CONFIGS)]
     grants += [("127.0.1.1", Operation.WRITE), ("127.0.1.5", Operation.WRITE), ("127.0.1.6", Operation.ALTER)]
     cluster.create_acls(*(creation(topic, "User:*", host=host, operation=it) for host, it in grants))
-    mark = tags_of(TopicOrigins(topics=[TopicOrigin.of(topic, Origin(ORIGIN_ID))]))
+    mark = tags_of(TopicOrigins(topics=[TopicOrigin.of(topic, Filling(ORIGIN_ID))]))
 
     def codes(host):
         connection = secured.connect_from(host, broker)
@@ -187,9 +192,9 @@ def test_marking_and_filling_need_alter_and_write_and_any_reader_learns_the_orig
         ]
 
     denied = E.TOPIC_AUTHORIZATION_FAILED
-    assert codes("127.0.1.1") == [E.NONE, E.NONE, denied, Origin(ORIGIN_ID)]
-    assert codes("127.0.1.5") == [E.NONE] * 3 + [Origin(ORIGIN_ID)]
-    assert codes("127.0.1.2") == codes("127.0.1.3") == codes("127.0.1.6") == [denied] * 3 + [Origin(ORIGIN_ID)]
+    assert codes("127.0.1.1") == [E.NONE, E.NONE, denied, Filling(ORIGIN_ID)]
+    assert codes("127.0.1.5") == [E.NONE] * 3 + [Filling(ORIGIN_ID)]
+    assert codes("127.0.1.2") == codes("127.0.1.3") == codes("127.0.1.6") == [denied] * 3 + [Filling(ORIGIN_ID)]
     assert codes("127.0.1.4") == [denied] * 4
 
 
@@ -227,7 +232,7 @@ def test_apache_kafka_is_refused_as_a_target_and_takes_over_a_copy(make_cluster)
     fill(cluster, topic, 0, gap_batch(FAR - 1, FAR, 0))
     wire.call(broker, start_request(topic, FAR), 2)
     fill(cluster, topic, FAR, copied(FAR, FAR + 2), gap_batch(FAR + 3, beyond), copied(beyond))
-    set_origin(cluster, topic, Origin(ORIGIN_ID, (beyond + 1,)))
+    set_origin(cluster, topic, Opened(ORIGIN_ID, (beyond + 1,)))
     broker.stop()
     broker.kind = "kafka"
     cluster.start()

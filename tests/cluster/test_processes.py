@@ -16,7 +16,7 @@ from odradek.client.admin.origins import write_origins
 from odradek.dev.ports import free_ports
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.origin_tags import ORIGINAL
+from odradek.network.protocol.origin_tags import ORIGINAL, Closed
 from tests.support import wire
 from tests.support.certificates import Authority, of_listener, server_settings
 from tests.support.cluster import CLOCK, HOST, SYNCS
@@ -125,7 +125,7 @@ def test_every_process_refuses_the_producers_of_a_closed_topic(make_machines):
     healthy(machine.address, 2)
     odradek(machine.address, "topics create orders --replica-assignment 0,1001")
     with ClusterClient(machine.address, "test", CLOCK) as client:
-        assert write_origins(client, {"orders": ORIGINAL._replace(successor=b"s" * 16)}) == {}
+        assert write_origins(client, {"orders": Closed(ORIGINAL, b"s" * 16)}) == {}
         for number in range(2):
             request = wire.produce_request("orders", wire.batch([b"0"]), partition=number)
             (answer,) = client.call_leader("orders", number, request).responses[0].partition_responses

@@ -1,13 +1,15 @@
-"""What a release with a journal has left opens whole: its journal, origins, closed topics, backups and cluster files."""
+"""What a release with a journal has left opens whole: journal, origins, closed topics, backups and cluster files."""
 
 import os
 import subprocess
 import sys
+from dataclasses import replace
 
 import pytest
 
-from odradek.client.admin.origins import Origin, read_origins
+from odradek.client.admin.origins import read_origins
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.origin_tags import Opened
 from tests.support import wire
 from tests.support.backups import backup, content, transact
 from tests.support.cluster import ROOT, SYNCS, Cluster
@@ -90,8 +92,8 @@ def test_an_opened_copy_keeps_its_origin_and_an_unfinished_move_goes_on(release,
         ids = {topic: client.topic(topic).topic_id for topic in topics}
     with old.client() as client:
         origins = read_origins(client, topics)
-    assert origins[opened] == Origin(ids[opened], (9,))
-    assert origins[unfinished][:2] == (ids[unfinished], None)
+    assert replace(origins[opened], complete_ms=0, is_early=False) == Opened(ids[opened], (9,))  # 0.13.0 sets neither
+    assert (origins[unfinished].topic_id, origins[unfinished].is_filling) == (ids[unfinished], True)
     assert wire.produce(old.brokers[0], unfinished, wire.batch([b"early"])).error_code == ErrorCode.POLICY_VIOLATION
     write(source, unfinished, "ac")
     done = run(*move, unfinished, "--finish", "-b", old.bootstrap)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.client.admin.origins import Origin, read_origins
+from odradek.client.admin.origins import read_origins
 from odradek.client.admin.topics import create_topic
 from odradek.copying.copier.cluster_source import ClusterSource, tails
 from odradek.copying.copier.cluster_target import ClusterTarget
@@ -11,6 +11,7 @@ from odradek.copying.copier.rounds import Copier
 from odradek.copying.copier.sides import Staleness
 from odradek.log.records.stored_checks import gap_batch
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.origin_tags import Opened
 from tests.support import wire
 from tests.support.cluster import CLOCK, running_cluster
 from tests.support.filling import copied, fetched_batches, fill, set_origin, start_request, stored_offsets
@@ -56,7 +57,7 @@ def test_a_copy_is_resumed_grown_and_opened_at_its_ends(cluster, client, topic):
     copier = copier_of(client, topic)[0]
     copier.catch_up(closing=True)
     assert (copier.failures, list(copier.ends.values())) == ({}, [9, 0, 0])
-    origin = Origin(client.topic(topic).topic_id, (9, 0, 0))
+    origin = Opened(client.topic(topic).topic_id, (9, 0, 0))
     assert open_copies(client, {copy: Opening(origin, (9, 0, 0))}) == {}
     assert read_origins(client, [copy]) == {copy: origin}
     assert (wire.list_offset(broker, copy, -2).offset, stored_offsets(broker, copy)) == (1, [0, 1, 4, 6, 7])

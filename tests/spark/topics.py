@@ -8,9 +8,10 @@ from typing import Any
 from confluent_kafka import KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from odradek.client.admin.origins import Origin, write_origin
+from odradek.client.admin.origins import write_origin
 from odradek.network.protocol.messages.describe_transactions import DescribeTransactionsRequest
 from odradek.network.protocol.messages.list_transactions import ListTransactionsRequest
+from odradek.network.protocol.origin_tags import Filling, Opened
 from tests.support.batches import iter_batches
 from tests.support.cluster import Cluster
 
@@ -29,8 +30,8 @@ def copy_in_place(cluster, topic, end, refill, **fields):
         cluster.delete_topic(topic)
         make_topic(cluster, 1, name=topic)
         refill()
-        write_origin(client, topic, Origin(origin_id))
-        write_origin(client, topic, Origin(origin_id, (end,), **fields))
+        write_origin(client, topic, Filling(origin_id))
+        write_origin(client, topic, Opened(origin_id, (end,), **fields))
 
 
 def delete_records(cluster, topic, partition, before):

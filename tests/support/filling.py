@@ -1,9 +1,9 @@
 """Fills topics by hand, as the copier does."""
 
-from odradek.client.admin.origins import Origin, write_origins
+from odradek.client.admin.origins import write_origins
 from odradek.log.records.record import BatchBuilder, iter_records
 from odradek.network.protocol.messages import delete_records
-from odradek.network.protocol.origin_tags import FILL_ACKS, FILL_PREFIX
+from odradek.network.protocol.origin_tags import FILL_ACKS, FILL_PREFIX, Filling
 from tests.support import wire
 from tests.support.batches import iter_batches
 
@@ -18,7 +18,7 @@ def copied(*offsets, key=None, size=8, timestamp=None, **options):
     return bytes(builder.build())
 
 
-def set_origin(cluster, topic, origin=Origin(ORIGIN_ID)):  # noqa: B008
+def set_origin(cluster, topic, origin=Filling(ORIGIN_ID)):  # noqa: B008
     """Returns the refusal, if any."""
     with cluster.client() as client:
         return write_origins(client, {topic: origin}).get(topic)

@@ -13,7 +13,7 @@ from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.controller.topic_names import check_topic_name
 from odradek.controller.zk.session import ZkError
 from odradek.network.protocol.errors import ApiError
-from odradek.network.protocol.origin_tags import TopicOrigin, TopicOrigins
+from odradek.network.protocol.origin_tags import Origin, TopicOrigin, TopicOrigins
 from odradek.reporting.audit import Change
 
 FILLING_RIGHTS: Final = (Operation.ALTER, Operation.WRITE)
@@ -38,8 +38,7 @@ def alter_origins(call: Call[Any], wanted: TopicOrigins) -> TopicOrigins:
     """Change each topic's origin. Brokers, also this one, may learn of it after the response."""
     answers, admitted = _admit(call, FILLING_RIGHTS, wanted)
     try:
-        origins = {topic: each.to_origin() for topic, each in admitted.items()}
-        refusals = call.broker.origin_admin.write(origins, states=call.found)
+        refusals = call.broker.origin_admin.write(admitted, states=call.found)
     except ZkError as error:
         answers |= {topic: _failed(topic, error) for topic in admitted}
     else:
@@ -56,18 +55,19 @@ def origin_changes(call: Call[Any], results: TopicOrigins | None) -> Iterator[Ch
 
 def _admit(
     call: Call[Any], operations: Iterable[Operation], asked: TopicOrigins
-) -> tuple[dict[str, TopicOrigin], dict[str, TopicOrigin]]:
-    """Return an answer for each topic, with the error of one that is refused, and the entries that are admitted."""
+) -> tuple[dict[str, TopicOrigin], dict[str, Origin]]:
+    """Return an answer for each topic, with the error of one that is refused, and the admitted topics' origins."""
     answers, admitted = {}, {}
     for each in asked.topics:
         try:
             for operation in operations:
                 require(call, operation, ResourceType.TOPIC, each.topic)
             check_topic_name(each.topic)
+            admitted[each.topic] = each.to_origin()
         except ApiError as error:
             answers[each.topic] = _failed(each.topic, error)
         else:
-            answers[each.topic], admitted[each.topic] = TopicOrigin(topic=each.topic), each
+            answers[each.topic] = TopicOrigin(topic=each.topic)
     return answers, admitted
 
 

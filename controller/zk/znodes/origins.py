@@ -15,7 +15,9 @@ from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.access import ZnodeAccess, expect
 from odradek.controller.zk.znodes.configs import config_notification
 from odradek.controller.zk.znodes.payloads import checked_int, checked_ints, encode_object, parse_object
-from odradek.network.protocol.origin_tags import Ancestor, Origin
+from odradek.network.protocol.errors import ApiError
+from odradek.network.protocol.origin_tags import Origin, TopicAncestor, TopicOrigin
+from odradek.network.protocol.uuids import ZERO_UUID
 
 logger = logging.getLogger("controller.zk.znodes.origins")
 
@@ -44,7 +46,7 @@ def read_origin_znodes(zk: ZnodeAccess, topics: Sequence[str]) -> dict[str, Orig
         try:
             if item is not None:
                 found[topic] = _decode(item[0], item[1].version)
-        except (KeyError, TypeError, ValueError):
+        except (ApiError, KeyError, TypeError, ValueError):
             logger.error("%s cannot be read, so the topic counts as no copy; delete the znode", origin_path(topic))
     return found
 
@@ -80,31 +82,41 @@ def origin_path(topic: str) -> str:
 
 
 def _encode(origin: Origin, copy_id: bytes) -> bytes:
-    ids = {
-        "topic_id": origin.topic_id.hex(),
-        "earlier": [{"topic_id": each.topic_id.hex(), "ends": each.ends} for each in origin.earlier],
-        "successor": origin.successor and origin.successor.hex(),
-    }
-    return encode_object({"version": 1, "copy_id": copy_id.hex(), **origin._asdict(), **ids})
+    flat = TopicOrigin.of("", origin)
+    return encode_object(
+        {
+            "version": 1,
+            "copy_id": copy_id.hex(),
+            "topic_id": flat.origin_id.hex(),
+            "ends": flat.ends,
+            "complete_ms": flat.complete_ms,
+            "checked_ends": flat.checked_ends,
+            "may_lack": flat.may_lack,
+            "new_starts": flat.new_starts,
+            "earlier": [{"topic_id": each.topic_id.hex(), "ends": each.ends} for each in flat.earlier],
+            "successor": flat.successor.hex() if origin.is_closed else None,
+            "is_early": flat.is_early,
+        }
+    )
 
 
 def _decode(data: bytes | None, version: int) -> OriginZnode:
     """The fields from `may_lack` on are optional."""
     value = parse_object(data) or {}
-    ends = None if value["ends"] is None else tuple(checked_ints(value["ends"], "ends"))
-    earlier = (
-        Ancestor(bytes.fromhex(each["topic_id"]), tuple(checked_ints(each["ends"], "ends")))
-        for each in value.get("earlier", ())
+    flat = TopicOrigin(
+        is_copy=True,
+        origin_id=bytes.fromhex(value["topic_id"]),
+        complete_ms=checked_int(value["complete_ms"], "complete_ms"),
+        checked_ends=checked_ints(value["checked_ends"], "checked_ends"),
+        may_lack=bool(value.get("may_lack")),
+        new_starts=checked_ints(value.get("new_starts", []), "new_starts"),
+        earlier=[
+            TopicAncestor(topic_id=bytes.fromhex(each["topic_id"]), ends=checked_ints(each["ends"], "ends"))
+            for each in value.get("earlier", ())
+        ],
+        successor=bytes.fromhex(value.get("successor") or "") or ZERO_UUID,
+        is_early=bool(value.get("is_early")),
     )
-    origin = Origin(
-        bytes.fromhex(value["topic_id"]),
-        ends,
-        checked_int(value["complete_ms"], "complete_ms"),
-        tuple(checked_ints(value["checked_ends"], "checked_ends")),
-        bool(value.get("may_lack")),
-        tuple(checked_ints(value.get("new_starts", []), "new_starts")),
-        tuple(earlier),
-        bytes.fromhex(value["successor"]) if value.get("successor") else None,
-        bool(value.get("is_early")),
-    )
-    return OriginZnode(origin, bytes.fromhex(value["copy_id"]), version)
+    if value["ends"] is not None:
+        flat.ends = checked_ints(value["ends"], "ends")
+    return OriginZnode(flat.to_origin(), bytes.fromhex(value["copy_id"]), version)

@@ -42,7 +42,7 @@ from odradek.client.admin.origins import is_odradek
 from odradek.client.admin.topics import REGISTRY_TOPICS
 from odradek.client.errors import CommandError
 from odradek.cluster_file.edits import Drift
-from odradek.copying.inventory.plan import Plan, Standing, Terms
+from odradek.copying.inventory.plan import Plan, Request, Standing
 from odradek.copying.migration.finishing import CLOSING_WAIT_MS, Outcome, finish, give_up, open_without_source, switch
 from odradek.copying.migration.moving import Migration
 from odradek.copying.migration.standby import Standby, Status
@@ -244,7 +244,7 @@ def _migrate(
     watch: Watch,
 ) -> None:
     theirs, ours = registries or (None, None)
-    terms = Terms(
+    request = Request(
         is_move=True,
         is_partial=selection.is_partial,
         opens=order.finish or order.dry_run,
@@ -254,7 +254,7 @@ def _migrate(
     )
     closing_ms, results_ms = (CLOSING_WAIT_MS, WAIT_MS) if order.wait_ms is None else (order.wait_ms, order.wait_ms)
     with audience_of("Copying", target.clock, _tell_change, order.ask) as audience:
-        transfer = Transfer(target, ours, terms, audience, order.throttle or 0)
+        transfer = Transfer(target, ours, request, audience, order.throttle or 0)
         migration = Migration(
             source, theirs, selection, transfer, without_schemas=given("no_schemas"), follows=order.follows
         )

@@ -38,7 +38,7 @@ from odradek.copying.backup.choosing import choose_run
 from odradek.copying.backup.restoring import Restorable
 from odradek.copying.backup.runs import SCHEMAS
 from odradek.copying.inventory.model import Inventory
-from odradek.copying.inventory.plan import Plan, Standing, Terms
+from odradek.copying.inventory.plan import Plan, Request, Standing
 from odradek.copying.selection import Selection
 from odradek.copying.transfer import Transfer
 from odradek.network.client.cluster_client import ClusterClient
@@ -83,7 +83,7 @@ def restore(
     compared with the run, and its groups have their positions. Run an interrupted restore again to continue it.
     """
     selection = Selection.of(topics, excluded)
-    terms = Terms(
+    request = Request(
         is_partial=selection.is_partial,
         names=_new_names(selection, new_name),
         replication_factor=replication_factor,
@@ -102,18 +102,18 @@ def restore(
             if entry.created_ms < until_ms:
                 warn(f"run {entry.number} is older than {time_text(until_ms)}, and lacks the records in between")
         wanted = restorable.inventory(gap)
-        registry = None if no_schemas else _registry(client, wanted, terms)
+        registry = None if no_schemas else _registry(client, wanted, request)
         confirmation = functools.partial(ask, allow_risky=allow_risky)
         with audience_of("Restoring", client.clock, _tell_change, confirmation) as audience:
-            transfer = Transfer(client, registry, terms, audience, throttle or 0)
+            transfer = Transfer(client, registry, request, audience, throttle or 0)
             plan = transfer.plan(wanted, transfer.read_target(wanted))
             _introduce(plan, restorable, dry_run=dry_run)
             failures = plan.refused if dry_run else transfer.copy_whole(plan, restorable.source())
-    done = [(terms.name_of(name), each) for name, each in sorted(restorable.topics.items()) if name not in failures]
+    done = [(request.name_of(name), each) for name, each in sorted(restorable.topics.items()) if name not in failures]
     if not dry_run and (done or not is_for_people()):
         rows(["TOPIC", "PARTITIONS", "SIZE"], [[name, len(it.partitions), shown_size(it.size)] for name, it in done])
     problems = [f"topic {name} is not restored: {reason}" for name, reason in sorted(failures.items())]
-    if problems := problems + _lacks(entry, terms):
+    if problems := problems + _lacks(entry, request):
         raise CommandError("; ".join(problems))
 
 
@@ -127,11 +127,11 @@ def _new_names(selection: Selection, new_name: str | None) -> dict[str, str]:
     return {name: new_name for name in selection.named if name != new_name}
 
 
-def _registry(client: ClusterClient, wanted: Inventory, terms: Terms) -> RegistryAdmin | None:
+def _registry(client: ClusterClient, wanted: Inventory, request: Request) -> RegistryAdmin | None:
     """The registry must at least reserve the run's ids. That of the run's own cluster has given them out itself."""
     if wanted.subjects is None or not any(wanted.subjects.highest_ids.values()):
         return None
-    is_needed = not terms.is_partial or wanted.subjects.of_topics(wanted.topics).versions
+    is_needed = not request.is_partial or wanted.subjects.of_topics(wanted.topics).versions
     is_given = given("schema_registry") or command_settings().get(URL)
     is_own = client.metadata([]).cluster_id == wanted.cluster_id
     return registry_for("a run with schemas") if is_needed or is_given or not is_own else None
@@ -141,7 +141,7 @@ def _introduce(plan: Plan, restorable: Restorable, *, dry_run: bool) -> None:
     """Say what will not be as it was, and for a dry run all that would change."""
     admitted = plan.admitted
     left_out = [each for each in restorable.left_out if each.name in admitted]
-    for name in map(plan.terms.name_of, plan.topics_that_are(Standing.DONE)):
+    for name in map(plan.request.name_of, plan.topics_that_are(Standing.DONE)):
         warn(f"topic {name} was restored from this run before, and stays as it is, with any newer records")
     for text in (*restorable.notes, *(f"the cluster lacks {each}" for each in plan.lacks.values())):
         warn(text)
@@ -164,7 +164,7 @@ def _tell_change(change: Drift) -> None:
     click.echo(plan_text([change._replace(risk="")]), err=True)
 
 
-def _lacks(entry: RunEntry, terms: Terms) -> list[str]:
+def _lacks(entry: RunEntry, request: Request) -> list[str]:
     """Return what the run lacks besides topics. A renamed topic has no groups, and so misses nothing of that."""
-    rest = replace(entry, failures={}, only=None if terms.is_partial else entry.only)
-    return [] if terms.names else [f"run {entry.number} lacks {each}" for each in rest.missing]
+    rest = replace(entry, failures={}, only=None if request.is_partial else entry.only)
+    return [] if request.names else [f"run {entry.number} lacks {each}" for each in rest.missing]

@@ -15,8 +15,9 @@ from odradek.network.protocol.messages.describe_configs import DescribeConfigsRe
 from odradek.network.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
 from odradek.network.protocol.origin_tags import Origin, TopicOrigin, TopicOrigins
 from odradek.network.protocol.replica_tags import carried, tags_of
+from odradek.network.protocol.uuids import ZERO_UUID
 
-__all__ = ["Origin", "is_odradek", "read_origins", "require_filling", "settled_ends", "write_origin", "write_origins"]
+__all__ = ["is_odradek", "read_origins", "require_filling", "settled_ends", "write_origin", "write_origins"]
 
 _TOPICS_PER_REQUEST: Final = 100
 _READ_COMMITTED: Final = 1
@@ -40,20 +41,19 @@ def read_origins(client: ClusterClient, topics: Iterable[str]) -> dict[str, Orig
             break
         for error in _errors(answers).values():
             raise error
-        found |= {each.topic: origin for each in answers.topics if (origin := each.to_origin()) is not None}
+        found |= {each.topic: each.to_origin() for each in answers.topics if each.is_copy}
     return found
 
 
-def require_filling(client: ClusterClient, origins: Iterable[Origin | None] = ()) -> None:
-    """Raise CommandError unless every live broker can take a copy, and would keep and obey origins like these."""
-    is_recent = any(each and (each.may_lack or each.new_starts or each.earlier or each.is_closed) for each in origins)
+def require_filling(client: ClusterClient, *, all_states: bool = True) -> None:
+    """Raise CommandError unless every live broker can take a copy. Brokers of 0.13.0 do not know `all_states`."""
     for broker, answer in _ask_all(client, TopicOrigins()):
         if answer is None:
             raise CommandError(
                 f"broker {broker} of the target cannot keep the offsets of a copy: it is Apache Kafka, or Odradek "
                 "0.12.0 or earlier; upgrade every broker first"
             )
-        if is_recent and not answer.can_close:
+        if all_states and not answer.can_close:
             raise CommandError(
                 f"broker {broker} runs Odradek 0.13.0, which can neither close a topic nor record a copy's gap, losses "
                 "or history; upgrade every broker first"
@@ -68,9 +68,11 @@ def write_origins(client: ClusterClient, origins: Mapping[str, Origin | None]) -
     """
     if not origins:
         return {}
-    require_filling(client, origins.values())
+    entries = [TopicOrigin.of(topic, origin) for topic, origin in origins.items()]
+    is_recent = any(it.may_lack or it.new_starts or it.earlier or it.successor != ZERO_UUID for it in entries)
+    require_filling(client, all_states=is_recent)
     errors: dict[str, ApiError] = {}
-    for part in _parts(TopicOrigin.of(topic, origin) for topic, origin in origins.items()):
+    for part in _parts(entries):
         answers = carried(client.call_any(IncrementalAlterConfigsRequest(unknown_tags=tags_of(part))), TopicOrigins)
         if answers is None:
             raise CommandError("the broker that was asked to store the origins of the topics has ignored them")

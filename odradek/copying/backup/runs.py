@@ -18,7 +18,7 @@ from odradek.copying.settings import TopicSettings
 from odradek.copying.subjects import Subjects
 from odradek.log.files.names import LOG_SUFFIX
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.origin_tags import ORIGINAL, Ancestor
+from odradek.network.protocol.origin_tags import Ancestor, Original
 
 RECORDS = "records/"
 SCHEMAS = REGISTRY_TOPICS[0]
@@ -91,7 +91,7 @@ class SavedTopic:
             ends,
             ends,
             self.replication_factor,
-            ORIGINAL._replace(earlier=self.history),
+            Original(self.history),
             self.settings,
             {number: each.size for number, each in enumerate(self.partitions)},
             range(min(times), max(times) + 1) if times else range(0),

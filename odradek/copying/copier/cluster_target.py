@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from itertools import chain, repeat
 
-from odradek.client.admin.origins import Origin, read_origins
+from odradek.client.admin.origins import read_origins
 from odradek.client.admin.topics import described_topics
 from odradek.client.routing import Failure, is_retriable, note_wait
 from odradek.copying.copier.appender import PieceAppender, by_leader, refusal_text
@@ -21,6 +21,7 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages import delete_records
+from odradek.network.protocol.origin_tags import Filling, Origin
 from odradek.network.socket_wrappers import AuthenticationFailed
 from odradek.timer.clock import Clock, pause
 
@@ -62,16 +63,16 @@ class ClusterTarget:
         found = {name: self._provide(topic, known[name], origins.get(name)) for name, topic in wanted.items()}
         reasons = {name: reason for name, reason in found.items() if reason}
         unmarked = wanted.keys() - origins.keys() - reasons.keys()
-        marks = {name: Origin(wanted[name].topic_id, None, self._clock.wall_ms()) for name in unmarked}
+        marks = {name: Filling(wanted[name].topic_id, complete_ms=self._clock.wall_ms()) for name in unmarked}
         reasons |= mark_empty(self._client, marks)
-        origins |= marks
-        refilled = {name for name, each in origins.items() if known[name].topic_id in dict(each.earlier)}
+        marks |= {name: each for name, each in origins.items() if isinstance(each, Filling)}
+        refilled = {name for name, each in marks.items() if known[name].topic_id in dict(each.history)}
         own, unread = self._tails({name: len(it.ends) for name, it in wanted.items() if name not in reasons}, refilled)
         reasons |= dict(unread)
         return {
             topic.name: TopicFailure(topic.name, reasons[name])
             if name in reasons
-            else _with_progress(own[name], origins[name])
+            else _with_progress(own[name], marks[name])
             for name, topic in wanted.items()
         }
 
@@ -120,9 +121,7 @@ class ClusterTarget:
     def _provide(self, topic: SourceTopic, known: TopicMetadata, origin: Origin | None) -> str | None:
         """Create a missing topic, or grow one that is being filled. Returns why it cannot take the copy."""
         has, wanted = len(known.partitions), len(topic.ends)
-        is_taken = origin is not None and (
-            origin.topic_id != topic.topic_id or not origin.is_filling or origin.new_starts
-        )
+        is_taken = origin is not None and (origin.topic_id != topic.topic_id or not isinstance(origin, Filling))
         if is_taken or has > wanted or (origin is None and 0 < has < wanted):
             return "it is no longer being filled with this topic on the target"
         try:
@@ -178,7 +177,7 @@ class ClusterTarget:
                 client.forget_topics({each.topic for each in again})
 
 
-def _with_progress(found: Sequence[Tail], origin: Origin) -> list[Tail]:
+def _with_progress(found: Sequence[Tail], origin: Filling) -> list[Tail]:
     """Return the tails of a topic's partitions, with what `note_progress` has stored."""
     checked = zip(found, chain(origin.checked_ends, repeat(0)), strict=False)
     return [tail._replace(complete_ms=origin.complete_ms, checked_end=end) for tail, end in checked]

@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from itertools import starmap, zip_longest
 from typing import NamedTuple
 
 from odradek.client.admin.open_transactions import name_holders
-from odradek.client.admin.origins import Origin, read_origins, settled_ends, write_origins
+from odradek.client.admin.origins import read_origins, settled_ends, write_origins
 from odradek.client.admin.topics import delete_topics
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
@@ -24,7 +25,7 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
-from odradek.network.protocol.origin_tags import Ancestor
+from odradek.network.protocol.origin_tags import Ancestor, Closed, Filling, Gapped, Opened, Origin, Original
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.reporting.plurals import first_few
 from odradek.timer.clock import pause
@@ -36,7 +37,7 @@ _POLL_MS = 50
 class Opening(NamedTuple):
     """A copy that is to be opened with this `origin`. `written` has the ends of its logs."""
 
-    origin: Origin
+    origin: Opened
     written: Sequence[int]
 
 
@@ -52,7 +53,7 @@ def opened_history(
     origin: Origin, copy_id: bytes, ends: Sequence[int], more: Iterable[Ancestor] = ()
 ) -> tuple[Ancestor, ...]:
     """Return what a copy that opens at `ends` has in common with other topics than its origin."""
-    others = (each for each in (*more, *origin.earlier) if each.topic_id not in (copy_id, origin.topic_id, ZERO_UUID))
+    others = (each for each in (*more, *origin.history) if each.topic_id not in (copy_id, origin.topic_id, ZERO_UUID))
     return merged(Ancestor(topic_id, tuple(map(min, own, ends))) for topic_id, own in others)
 
 
@@ -66,7 +67,7 @@ def refusal_of(error: ApiError) -> str:
     return f"the target refuses it: {describe(error.code, error.message)}"
 
 
-def mark_empty(client: ClusterClient, origins: Mapping[str, Origin]) -> dict[str, str]:
+def mark_empty(client: ClusterClient, origins: Mapping[str, Filling]) -> dict[str, str]:
     """Mark topics as being filled, unless they have had a record, also one that arrives meanwhile."""
     failures = _with_records(client, origins)
     failures |= change_origins(client, {name: each for name, each in origins.items() if name not in failures})
@@ -75,13 +76,13 @@ def mark_empty(client: ClusterClient, origins: Mapping[str, Origin]) -> dict[str
     return failures | raced
 
 
-def note_progress(client: ClusterClient, progress: Mapping[str, Origin]) -> None:
+def note_progress(client: ClusterClient, progress: Mapping[str, Filling]) -> None:
     """Store the `complete_ms` and `checked_ends` of copies that are still being filled from the same topics."""
     changes = {}
     for name, stored in read_origins(client, progress).items():
         new = progress[name]
-        if stored.is_filling and stored.topic_id == new.topic_id and not stored.new_starts:
-            changes[name] = stored._replace(complete_ms=new.complete_ms, checked_ends=new.checked_ends)
+        if isinstance(stored, Filling) and stored.topic_id == new.topic_id:
+            changes[name] = replace(stored, complete_ms=new.complete_ms, checked_ends=new.checked_ends)
             if changes[name] == stored:
                 del changes[name]
     write_origins(client, changes)
@@ -92,13 +93,12 @@ def open_copies(client: ClusterClient, openings: Mapping[str, Opening]) -> dict[
 
     A gap is recorded before it is written, or a later copier would take its offsets for copied ones.
     """
-    gapped = {name: origin for name, (origin, _) in openings.items() if origin.new_starts}
-    intents = {name: each._replace(ends=None, checked_ends=each.ends or ()) for name, each in gapped.items()}
-    failures, appender = change_origins(client, intents), PieceAppender(client)
+    gapped = {name: Gapped(origin) for name, (origin, _) in openings.items() if origin.new_starts}
+    failures, appender = change_origins(client, gapped), PieceAppender(client)
     pieces = [
         Piece(TopicPartition(name, number), end, start, bytearray(gap_batch(end, start)))
         for name, (origin, written) in openings.items()
-        for number, (end, start) in enumerate(zip(written, origin.new_starts or origin.ends or (), strict=True))
+        for number, (end, start) in enumerate(zip(written, origin.first_new, strict=True))
         if end < start and name not in failures
     ]
     failures |= dict(appender.append(pieces) + appender.flush())
@@ -117,9 +117,9 @@ def closing_topics(
 
     If that or the block fails, those that were open are opened again, unless their successors have `taken_over`.
     """
-    were_open = {name: each for name, each in origins.items() if each.is_open}
+    were_open = {name: each for name, each in origins.items() if isinstance(each, Original | Opened)}
     try:
-        closed = {name: each._replace(successor=successors[name]) for name, each in were_open.items()}
+        closed = {name: Closed(each, successors[name]) for name, each in were_open.items()}
         for name, error in write_origins(client, closed).items():
             raise CommandError(f"cannot close topic {name}: {describe(error.code, error.message)}")
         _await_transactions(client, _partitions(client, origins), wait_ms)

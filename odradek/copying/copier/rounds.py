@@ -115,7 +115,7 @@ class Copier:
         return {partition: cursor.position for partition, cursor in self._cursors.copy().items()}
 
     def checked_ends(self, name: str) -> tuple[int, ...]:
-        """Return a topic's `Origin.checked_ends`. They are valid between rounds."""
+        """Return a topic's `Filling.checked_ends`. They are valid between rounds."""
         found = tuple(it.position if it.position > it.end else 0 for _, it, _, _ in self._partitions([name]))
         return found if any(found) else ()
 

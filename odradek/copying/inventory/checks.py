@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from typing import Any, cast
 
 from odradek.client.admin.acls import OPERATIONS
 from odradek.client.admin.permissions import authorized_operations
 from odradek.client.errors import CommandError
-from odradek.cluster_file.edits import Edit, Findings, Site
+from odradek.cluster_file import edits as file_edits
+from odradek.cluster_file.edits import Edit, Site
 from odradek.cluster_file.model import AclRule, Declaration, TopicSpec
 from odradek.cluster_file.rollout import Rollout
 from odradek.cluster_file.sections.acls import AclAddition
 from odradek.cluster_file.sections.configs import ConfigEdit
 from odradek.cluster_file.sections.quotas import QuotaEdit
 from odradek.cluster_file.sections.topics import TopicCreation
-from odradek.copying.inventory.plan import Plan
+from odradek.copying.inventory.plan import Findings, Plan
 from odradek.copying.settings import DECIDING
 from odradek.copying.subjects import Subjects
 from odradek.schemas.errors import RegistryError
@@ -26,14 +27,6 @@ from odradek.schemas.registry.copying import Report, plan_import
 _NEEDED = ("read", "write", "alter")
 
 
-@dataclass
-class Refusals:
-    """What a target would not take, with the reasons. See `Terms`."""
-
-    failed: dict[str, str] = field(default_factory=dict)
-    left_out: dict[tuple[str, str, str], str] = field(default_factory=dict)
-
-
 def rollout_of(site: Site, edits: Sequence[Edit]) -> Rollout:
     """Return a rollout of these edits that waits until every broker has the new topics and ACLs."""
     acls: dict[str, frozenset[AclRule]] = {}
@@ -41,12 +34,12 @@ def rollout_of(site: Site, edits: Sequence[Edit]) -> Rollout:
         if isinstance(each, AclAddition):
             acls[each.name] = acls.get(each.name, frozenset()) | {each.rule}
     topics = {each.name: TopicSpec(each.spec.partitions) for each in edits if isinstance(each, TopicCreation)}
-    return Rollout(site, Declaration(topics, acls=acls), list(edits), Findings())
+    return Rollout(site, Declaration(topics, acls=acls), list(edits), file_edits.Findings())
 
 
-def check_cluster(site: Site, plan: Plan) -> Refusals:
+def check_cluster(site: Site, plan: Plan) -> Findings:
     """Return the topics and configs that the brokers refuse. Raises CommandError for any other change that they do."""
-    found, sources = Refusals(), {plan.terms.name_of(name): name for name in plan.admitted}
+    found, sources = Findings(), {plan.request.name_of(name): name for name in plan.admitted}
     for name, allowed in authorized_operations(site.client, sorted(sources))[1].items():
         if lacking := [each.title() for each in _NEEDED if not allowed >> OPERATIONS[each] & 1]:
             found.failed[sources[name]] = f"the login needs {' and '.join(lacking)} on it at the target"

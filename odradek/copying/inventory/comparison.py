@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from odradek.copying.inventory.definitions import compare_abilities, compare_quotas, compare_subjects
 from odradek.copying.inventory.model import Inventory
-from odradek.copying.inventory.plan import Plan, Terms
+from odradek.copying.inventory.plan import Findings, Plan, Request
 from odradek.copying.inventory.positions import compare_positions, refuse_overtaken
 from odradek.copying.inventory.rights import compare_rights
 from odradek.copying.inventory.topics import compare_topics
 
 
-def compare(wanted: Inventory, present: Inventory, terms: Terms) -> Plan:
+def compare(wanted: Inventory, present: Inventory, request: Request, findings: Findings | None = None) -> Plan:
     """Return how the `present` inventory of a target differs from the `wanted` one. It asks no cluster."""
-    plan = Plan(wanted, present, terms)
+    plan = Plan(wanted, present, request, findings or Findings())
     compare_topics(plan)
-    if terms.is_move:
+    if request.is_move:
         refuse_overtaken(plan)
     compare_rights(plan)
-    if not terms.is_partial:
+    if not plan.is_partial:
         compare_quotas(plan)
     compare_subjects(plan)
     compare_positions(plan)

@@ -31,10 +31,10 @@ _FEATURES = {
 
 def compare_quotas(plan: Plan) -> None:
     """Add the quotas and the configs of groups that the target lacks, or that have changed while followed."""
-    wanted, present, seen = plan.wanted.declared, plan.present.declared, plan.terms.seen
+    wanted, present, seen = plan.wanted.declared, plan.present.declared, plan.findings.seen
     if QUOTAS in plan.wanted.unread_sections:
         plan.lacks["quotas"] = reason = f"the quotas, which cannot be read: {plan.wanted.unread_sections[QUOTAS]}"
-        if plan.terms.is_move:
+        if plan.request.is_move:
             plan.accept("quota", "", "those of the source are unknown", f"the target goes without {reason}")
     else:
         for entity in sorted(wanted.quotas.keys() | present.quotas.keys(), key=str):
@@ -65,11 +65,11 @@ def _changes(
     """Return the values to set, and None for each to remove. A value that the target has stays, and is named."""
     changes: dict[str, V | None] = {}
     for key in sorted(key for key in wanted.keys() | present.keys() if wanted.get(key) != present.get(key)):
-        if refusal := plan.terms.left_out.get((kind, name, key)):
+        if refusal := plan.findings.left_out.get((kind, name, key)):
             plan.notes.append(f"{kind} {name}: {key}={wanted.get(key)} is left out, because {refusal}")
         elif key not in present or (seen is not None and seen.get(key) != wanted.get(key)):
             changes[key] = wanted.get(key)
-        elif key in wanted or (plan.terms.is_move and plan.admitted):
+        elif key in wanted or (plan.request.is_move and plan.admitted):
             plan.notes.append(
                 f"{kind} {name} keeps {key}={present[key]} on the target, instead of {wanted.get(key, 'none')}"
             )
@@ -79,9 +79,9 @@ def _changes(
 def compare_subjects(plan: Plan) -> None:
     """Add the schemas. Those of a refused topic stay out, and the highest ids always come."""
     wanted, held = plan.wanted.subjects, plan.present.subjects
-    if wanted is None or held is None or (plan.terms.is_partial and not plan.standings):
+    if wanted is None or held is None or (plan.is_partial and not plan.standings):
         return
-    if plan.terms.is_partial:
+    if plan.is_partial:
         plan.subjects = wanted.of_topics(plan.standings)
         if plan.admitted and (taken := _taken_ids(wanted, held)):
             what = f"the ids {first_few(taken)} of the source's schemas mean other schemas on the target"
@@ -114,16 +114,16 @@ def compare_abilities(plan: Plan) -> None:
     """Add what no API can bring, if the target lacks it, and what is unknown of the groups."""
     wanted, present = plan.wanted, plan.present
     users = sorted(wanted.declared.users.keys() - present.declared.users.keys())
-    if users and (plan.terms.is_move or not plan.terms.is_partial):
+    if users and (plan.request.is_move or not plan.is_partial):
         plan.lacks["users"] = f"the SCRAM passwords of {first_few(users, 100)}; set them with `odradek users set`"
-    groups = within(wanted.groups, plan.admitted - plan.terms.names.keys())
-    needed = set(wanted.features if groups or not plan.terms.is_partial else ())
+    groups = within(wanted.groups, plan.admitted - plan.request.names.keys())
+    needed = set(wanted.features if groups or not plan.is_partial else ())
     for feature in sorted(needed.difference(present.features)):
         plan.lacks[feature] = _FEATURES[feature]
         # After a restore it can still be enabled. Only the positions of share groups cannot come later.
-        if plan.terms.is_move or (feature == KAFKA4 and any(each.is_share for each in groups)):
+        if plan.request.is_move or (feature == KAFKA4 and any(each.is_share for each in groups)):
             plan.accept("feature", feature, "missing", f"applications fail without {_FEATURES[feature]}")
-    if plan.terms.is_move and wanted.unread_groups:
+    if plan.request.is_move and wanted.unread_groups:
         plan.lacks["positions"] = first_few(wanted.unread_groups, separator="; ")
         what = "those that the login may not describe are unknown"
         if wanted.unread_groups != [UNDESCRIBED]:

@@ -13,7 +13,7 @@ from odradek.copying.markers import WriteMarker
 from odradek.copying.settings import Defaults, TopicSettings
 from odradek.copying.subjects import Subjects
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.origin_tags import ORIGINAL, Origin
+from odradek.network.protocol.origin_tags import ORIGINAL, Closed, Filling, Origin
 
 KAFKA4: Final = "kafka4"
 STREAMS_GROUPS: Final = "streams-groups"
@@ -43,12 +43,17 @@ class TopicState:
     @property
     def reached(self) -> tuple[int, ...]:
         """The offsets below which a copy has all records of its origin. Markers take none at the end of its logs."""
-        return tuple(map(max, zip_longest(self.written, self.origin.checked_ends, fillvalue=0)))
+        checked = self.origin.checked_ends if isinstance(self.origin, Filling) else ()
+        return tuple(map(max, zip_longest(self.written, checked, fillvalue=0)))
 
     @property
     def is_refilled(self) -> bool:
         """Whether it is being filled on top of records that it had when it was open. It then names itself."""
-        return any(each.topic_id == self.topic_id for each in self.origin.earlier)
+        return any(each.topic_id == self.topic_id for each in self.origin.history)
+
+    def is_closed_for(self, other: TopicState) -> bool:
+        """Return whether it is closed, and the other topic takes the records of its producers."""
+        return isinstance(self.origin, Closed) and self.origin.successor == other.topic_id
 
 
 @dataclass(frozen=True)

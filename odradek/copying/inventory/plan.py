@@ -1,4 +1,4 @@
-"""What the parts of a comparison share: its terms, and the plan to which each adds."""
+"""What the parts of a comparison share: the request, the earlier findings, and the plan to which each adds."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ class Standing(Enum):
 
 
 @dataclass(frozen=True)
-class Terms:
-    """What the user has asked for, and what earlier steps have found."""
+class Request:
+    """What the user has asked for. It stays the same throughout a command."""
 
     is_move: bool = False
     """Whether the source is a cluster. Its settings then replace the target's, and positions only follow it."""
@@ -50,18 +50,26 @@ class Terms:
     """Whether a topic may open without positions that cannot be set."""
     reclaims: bool = False
     """Whether an open or diverged topic of the target may become a copy again."""
-    seen: Declaration | None = None
-    """What a following move has read at the source the last time."""
-    committed: Mapping[Group, Positions] = field(default_factory=dict)
-    """The positions that this command has set."""
-    failed: Mapping[str, str] = field(default_factory=dict)
-    """The topics that have failed a check or the copy, with the reasons."""
-    left_out: Mapping[tuple[str, str, str], str] = field(default_factory=dict)
-    """The configs and quotas that the target refuses, by kind, name and key, with the reasons."""
 
     def name_of(self, topic: str) -> str:
         """Return a topic's name on the target."""
         return self.names.get(topic, topic)
+
+
+@dataclass
+class Findings:
+    """What the earlier steps of a command have found and done."""
+
+    failed: dict[str, str] = field(default_factory=dict)
+    """The topics that have failed a check or the copy, with the reasons."""
+    left_out: dict[tuple[str, str, str], str] = field(default_factory=dict)
+    """The configs and quotas that the target refuses, by kind, name and key, with the reasons."""
+    committed: dict[Group, Positions] = field(default_factory=dict)
+    """The offsets that this command has committed."""
+    seen: Declaration | None = None
+    """What a follower has read at the source the last time."""
+    is_target_in_use: bool = False
+    """Whether a follower has found an opened copy. The target's other ACLs and its quotas are then its own."""
 
 
 @dataclass
@@ -70,7 +78,8 @@ class Plan:
 
     wanted: Inventory
     present: Inventory
-    terms: Terms
+    request: Request
+    findings: Findings
     standings: dict[str, Standing] = field(default_factory=dict)
     refused: dict[str, str] = field(default_factory=dict)
     """The topics that get nothing, with the reasons."""
@@ -92,6 +101,11 @@ class Plan:
     is_after_cutover: bool = False
     """Whether the whole cluster has moved before. What the target lacks may then have been removed."""
     _holds_all: bool = False
+
+    @property
+    def is_partial(self) -> bool:
+        """Whether the target gets only what belongs to the topics."""
+        return self.request.is_partial or self.findings.is_target_in_use
 
     @property
     def admitted(self) -> set[str]:
@@ -122,5 +136,5 @@ class Plan:
 
     def accept(self, kind: str, name: str, what: str, risk: str) -> None:
         """Add a difference that stays, and that needs a confirmation before the topics open."""
-        if self.terms.opens and any(each is not Standing.DONE for each in self.standings.values()):
+        if self.request.opens and any(each is not Standing.DONE for each in self.standings.values()):
             self.drifts.append(Drift(kind, name, what, "", "", risk))

@@ -30,22 +30,22 @@ _BEHIND = (
 
 def compare_positions(plan: Plan) -> None:
     """Add the positions to set in the admitted topics, and the groups that are in the way."""
-    terms = plan.terms
-    wanted = within(plan.wanted.groups, plan.admitted - terms.names.keys())
+    request = plan.request
+    wanted = within(plan.wanted.groups, plan.admitted - request.names.keys())
     for group, removals in _left_over(plan).items():
         wanted[group] = removals | wanted.get(group, {})
     for group, positions in sorted(wanted.items()):
         if group.is_share and KAFKA4 not in plan.present.features:
             continue
         changes, topics = _changes(plan, group, positions), _topics(positions)
-        refusal = terms.left_out.get(("positions", group.name, ""))
+        refusal = plan.findings.left_out.get(("positions", group.name, ""))
         if group.name in plan.present.active_groups:
             refusal = f"group {group.name} has members on the target"
         if refusal is None and changes:
             plan.positions[group] = changes
             count = counted(len(changes), "position")
             plan.show([Drift("group", group.name, f"{count} in {', '.join(topics)}", None, "")], _topics(changes))
-        elif refusal is not None and terms.allow_risky and terms.opens:
+        elif refusal is not None and request.allow_risky and request.opens:
             plan.notes += [f"{refusal}, so it does not get these positions: {positions_text(changes)}"] * bool(changes)
         elif refusal is not None:
             plan.notes.append(f"{refusal}, which keeps {', '.join(topics)} from opening")
@@ -60,7 +60,7 @@ def _left_over(plan: Plan) -> dict[Group, Positions]:
     removals: dict[Group, Positions] = {}
     is_known = not plan.wanted.unread_groups
     for group, own in sorted(within(plan.present.groups, plan.admitted if is_known else ()).items()):
-        wanted, committed = plan.wanted.groups.get(group, {}), plan.terms.committed.get(group, {})
+        wanted, committed = plan.wanted.groups.get(group, {}), plan.findings.committed.get(group, {})
         surplus = {place: each for place, each in own.items() if place not in wanted}
         for place, position in list(surplus.items()):
             ours = plan.present.topics.get(place[0])
@@ -68,7 +68,7 @@ def _left_over(plan: Plan) -> dict[Group, Positions]:
                 removals.setdefault(group, {})[place] = _NONE
                 del surplus[place]
         surplus = {at: each for at, each in surplus.items() if plan.standings[at[0]] is Standing.FILLING}
-        if surplus and plan.terms.is_move and group.name not in plan.present.used_groups:
+        if surplus and plan.request.is_move and group.name not in plan.present.used_groups:
             plan.notes.append(f"only the target has positions of group {group.name} in {', '.join(_topics(surplus))}")
             plan.accept("group", group.name, "only the target has its positions", _SURPLUS)
     return removals
@@ -87,7 +87,7 @@ def refuse_overtaken(plan: Plan) -> None:
 
 
 def _changes(plan: Plan, group: Group, positions: Positions) -> Positions:
-    present, committed = plan.present.groups.get(group, {}), plan.terms.committed.get(group, {})
+    present, committed = plan.present.groups.get(group, {}), plan.findings.committed.get(group, {})
     changes, ahead = Positions(), Positions()
     for place, (offset, metadata) in positions.items():
         theirs, ours, number = plan.wanted.topics[place[0]], plan.present.topics.get(place[0]), place[1]
@@ -98,7 +98,7 @@ def _changes(plan: Plan, group: Group, positions: Positions) -> Positions:
         held = present.get(place)
         if held == wanted:
             continue
-        if held is None or held[0] <= wanted[0] or not plan.terms.is_move or ours is None or ours.is_refilled:
+        if held is None or held[0] <= wanted[0] or not plan.request.is_move or ours is None or ours.is_refilled:
             changes[place] = wanted
         elif offset < held[0]:
             ahead[place] = wanted

@@ -49,9 +49,9 @@ def compare_rights(plan: Plan) -> None:
     missing = sorted(set(_missing(plan)), key=lambda rule: (rule.permission != DENY, rule))
     if ACLS in wanted.unread_sections:
         plan.lacks["acls"] = f"the ACLs, which cannot be read: {wanted.unread_sections[ACLS]}"
-        if plan.terms.is_move:
+        if plan.request.is_move:
             plan.accept("acl", "", "those of the source are unknown", "whom the source denies may get in")
-    if ACLS in present.unread_sections and (plan.terms.is_move or plan.terms.names):
+    if ACLS in present.unread_sections and (plan.request.is_move or plan.request.names):
         unknown = f"those of the target are unknown: {present.unread_sections[ACLS]}"
         plan.accept("acl", "", unknown, "somebody may read the copy who may not read the original")
     if missing and not present.has_authorizer:
@@ -60,35 +60,35 @@ def compare_rights(plan: Plan) -> None:
         return
     risky = _risky_grants(plan, missing)
     for rule in missing:
-        if rule.permission == DENY or not plan.terms.without_grants:
+        if rule.permission == DENY or not plan.request.without_grants:
             drift = acl_drift(rule, None, "", _REGRANTED if rule in risky else "")
             plan.add(AclAddition(Phase.NEW_ACLS, (drift,), rule))
-    if plan.terms.without_grants and (grants := [rule for rule in missing if rule.permission == ALLOW]):
+    if plan.request.without_grants and (grants := [rule for rule in missing if rule.permission == ALLOW]):
         plan.notes.append(f"{counted(len(grants), 'grant')} left out: {first_few(grants, separator='; ')}")
-    if plan.terms.is_move and wanted.has_authorizer and ACLS not in wanted.unread_sections:
+    if plan.request.is_move and wanted.has_authorizer and ACLS not in wanted.unread_sections:
         _compare_surplus(plan)
 
 
 def _missing(plan: Plan) -> Iterator[AclRule]:
     """Yield the ACLs to add. One that would reach a topic which is to get nothing is narrowed to the others."""
-    terms, present = plan.terms, plan.present.acls
+    request, present = plan.request, plan.present.acls
     held = _Rules(present)
-    receiving = plan.admitted if terms.is_move else set(plan.standings)
-    renamed = receiving & terms.names.keys()
+    receiving = plan.admitted if request.is_move else set(plan.standings)
+    renamed = receiving & request.names.keys()
     staying = {*plan.wanted.names, *plan.refused} - receiving
     guarded = {name for name in staying.intersection(plan.present.names) if not is_internal(name)}
     withheld = []
     for rule in plan.wanted.acls | present:  # the target's own denies also follow a topic's records
         if rule.resource == "topic" and rule.permission == DENY:
-            names = map(terms.name_of, _covered(rule, renamed))
+            names = map(request.name_of, _covered(rule, renamed))
             yield from (_on(rule, name) for name in names if not held.have(rule, name))
     for rule in plan.wanted.acls - present:
         if rule.resource != "topic":
-            yield from () if terms.is_partial else (rule,)
+            yield from () if plan.is_partial else (rule,)
             continue
         is_kept_out = rule.permission == ALLOW or not _is_wide(rule)
         reached = [name for name in _covered(rule, guarded) if is_kept_out and not held.have(rule, name)]
-        if terms.is_partial or reached:
+        if plan.is_partial or reached:
             yield from (_on(rule, name) for name in _covered(rule, receiving - renamed) if not held.have(rule, name))
             withheld += [rule] if any(name in plan.standings for name in reached) else []
         elif _is_wide(rule) or rule.name not in plan.refused:
@@ -101,9 +101,9 @@ def _missing(plan: Plan) -> Iterator[AclRule]:
 def _risky_grants(plan: Plan, missing: Collection[AclRule]) -> set[AclRule]:
     """Return the grants that somebody may have revoked on the target. A source's are current until the cutover."""
     grants = {rule for rule in missing if rule.permission == ALLOW}
-    if plan.terms.is_move:
+    if plan.request.is_move:
         return grants if plan.is_after_cutover else set()
-    if plan.terms.is_partial or _has_other_records(plan):
+    if plan.is_partial or _has_other_records(plan):
         return grants
     held, done = _Rules(plan.present.acls), set(plan.topics_that_are(Standing.DONE))
     on_topics = (rule for rule in grants if rule.resource == "topic")
@@ -116,15 +116,17 @@ def _has_other_records(plan: Plan) -> bool:
         ours, standing = plan.present.topics.get(name), plan.standings.get(name)
         if ours is None or (standing is None and any(ours.written) and not ours.origin.is_filling):
             return True
-        if standing is Standing.DONE and ours.written != (ours.origin.new_starts or ours.origin.ends):
+        if standing is Standing.DONE and ours.origin.opened and ours.written != ours.origin.opened.first_new:
             return True
     return False
 
 
 def _compare_surplus(plan: Plan) -> None:
     """Revoke the grants that the source has lost while it was followed, and name what else only the target has."""
-    terms, source = plan.terms, plan.wanted.acls
-    gone = {rule for rules in (terms.seen.acls.values() if terms.seen else ()) for rule in rules} - source
+    source = plan.wanted.acls
+    gone = {
+        rule for rules in (plan.findings.seen.acls.values() if plan.findings.seen else ()) for rule in rules
+    } - source
     granted, lost, admitted = _Rules(source), _Rules(gone), plan.admitted
     filling = {name for name, each in plan.present.topics.items() if each.origin.is_filling}
     named = []
@@ -132,7 +134,7 @@ def _compare_surplus(plan: Plan) -> None:
         is_on_copy = rule.resource == "topic" and not _is_wide(rule) and rule.name in filling
         if is_on_copy and granted.have(rule, rule.name):  # it has been narrowed
             continue
-        is_lost = lost.have(rule, rule.name) if is_on_copy else rule in gone and not terms.is_partial
+        is_lost = lost.have(rule, rule.name) if is_on_copy else rule in gone and not plan.is_partial
         if rule.permission == ALLOW and is_lost:
             plan.add(AclRemoval(Phase.OLD_ALLOWS, (acl_drift(rule, "", None, ""),), rule))
             continue
@@ -140,7 +142,7 @@ def _compare_surplus(plan: Plan) -> None:
         if rule.permission == ALLOW and any(not granted.imply(rule, name) for name in topics):
             drift = acl_drift(rule, "", "", "")
             plan.accept(*drift[:3], "only the target has this grant; to drop it, use `odradek acls remove` there")
-        if topics or not (terms.is_partial or (rule.resource == "topic" and granted.have(rule, rule.name))):
+        if topics or not (plan.is_partial or (rule.resource == "topic" and granted.have(rule, rule.name))):
             named.append(rule)
     if named and admitted:
         plan.notes.append(f"only the target has these ACLs: {first_few(named, separator='; ')}")

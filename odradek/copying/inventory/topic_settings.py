@@ -17,12 +17,12 @@ def settings_to_set(plan: Plan, name: str, present: TopicSettings, replicas: int
 
     In a restore, the settings of an existing topic stay, unless its retention would delete restored records.
     """
-    settings, here = plan.wanted.topics[name].settings, plan.terms.name_of(name)
-    if not plan.terms.is_move:
+    settings, here = plan.wanted.topics[name].settings, plan.request.name_of(name)
+    if not plan.request.is_move:
         settings = TopicSettings(settings.own | present.own, settings.inherited)
         settings.own.update(_retentions(plan, name, settings, present))
     wanted, reasons = for_copy(settings, present.in_effect, None, replicas, 0)
-    reasons |= {key: text for key in wanted if (text := plan.terms.left_out.get(("topic", here, key)))}
+    reasons |= {key: text for key in wanted if (text := plan.findings.left_out.get(("topic", here, key)))}
     for key in sorted(reasons.keys() - present.own.keys()):
         plan.notes.append(f"topic {here}: {key}={settings.in_effect[key]} is left out, because {reasons[key]}")
     if surplus := sorted(portable(present.own).keys() - settings.in_effect.keys()):
@@ -32,7 +32,7 @@ def settings_to_set(plan: Plan, name: str, present: TopicSettings, replicas: int
 
 def _retentions(plan: Plan, name: str, settings: TopicSettings, present: TopicSettings) -> dict[str, str]:
     """Return the retentions that keep each record which had not expired when the run was made."""
-    saved, here = plan.wanted.topics[name], plan.terms.name_of(name)
+    saved, here = plan.wanted.topics[name], plan.request.name_of(name)
     found = {}
     size, saved_size = settings.retention(RETENTION_BYTES), saved.settings.retention(RETENTION_BYTES)
     if size is not None and size <= max(saved.sizes.values(), default=0) and (saved_size is None or saved_size > size):

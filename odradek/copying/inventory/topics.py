@@ -5,17 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import zip_longest
 
-from odradek.client.admin.origins import Origin
 from odradek.client.placement.machines import named
 from odradek.cluster_file.edits import Drift, Phase
 from odradek.cluster_file.model import TopicSpec
 from odradek.cluster_file.sections.configs import ConfigEdit, shown
 from odradek.cluster_file.sections.topics import TopicCreation
 from odradek.copying.inventory.model import Inventory, TopicState
-from odradek.copying.inventory.plan import Plan, Standing, Terms
+from odradek.copying.inventory.plan import Plan, Request, Standing
 from odradek.copying.inventory.topic_settings import settings_to_set
 from odradek.copying.settings import TopicSettings
-from odradek.network.protocol.origin_tags import ORIGINAL
+from odradek.network.protocol.origin_tags import ORIGINAL, Closed, Gapped, Opened
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.reporting.plurals import counted
 
@@ -30,18 +29,18 @@ _RECLAIM = (
 
 def compare_topics(plan: Plan) -> None:
     """Give each wanted topic its standing or refuse it, and add what the admitted ones lack."""
-    wanted, present, terms = plan.wanted, plan.present, plan.terms
+    wanted, present, request = plan.wanted, plan.present, plan.request
     plan.refused |= wanted.unread_topics
-    if terms.is_move and not (terms.is_partial or terms.reclaims):
+    if request.is_move and not (plan.is_partial or request.reclaims):
         plan.is_after_cutover = any(not each.is_early for each in open_copies_of(wanted, present))
     for name, theirs in sorted(wanted.topics.items()):
-        here = terms.name_of(name)
+        here = request.name_of(name)
         ours = present.topics.get(here)
-        found = standing_of(theirs, ours, terms)
+        found = standing_of(theirs, ours, request)
         if here in present.unread_topics:
             found = f"the target cannot describe it: {present.unread_topics[here]}"
         elif not isinstance(found, str):
-            found = terms.failed.get(name) or _replica_refusal(plan, theirs, found) or found
+            found = plan.findings.failed.get(name) or _replica_refusal(plan, theirs, found) or found
         if isinstance(found, str):
             plan.refused[name] = found
             continue
@@ -53,32 +52,32 @@ def compare_topics(plan: Plan) -> None:
             _add_offsets(plan, name, theirs, kept)
 
 
-def open_copies_of(wanted: Inventory, present: Inventory) -> list[Origin]:
+def open_copies_of(wanted: Inventory, present: Inventory) -> list[Opened]:
     """Return the origins of the target's open copies that have the names of the source's topics."""
     origins = (each.origin for name, each in present.topics.items() if name in wanted.names)
-    return [each for each in origins if each.is_open and each.ends]
+    return [each for each in origins if isinstance(each, Opened)]
 
 
-def standing_of(theirs: TopicState, ours: TopicState | None, terms: Terms) -> Standing | str:
+def standing_of(theirs: TopicState, ours: TopicState | None, request: Request) -> Standing | str:
     """Return what the target has in place of a wanted topic, or why that is in the way."""
-    if refusal := _source_refusal(theirs, ours, terms):
+    if refusal := _source_refusal(theirs, ours, request):
         return refusal
     if ours is None:
         return Standing.MISSING
     origin, has, wanted = ours.origin, len(ours.ends), len(theirs.ends)
-    if _is_done(theirs, ours, terms):
+    if _is_done(theirs, ours, request):
         return Standing.DONE
     if origin.is_filling and origin.topic_id != theirs.topic_id:
         return f"it is the copy of another topic on the target, as after a recreation at the source; {_CURE}"
-    if origin.is_filling and origin.new_starts:
-        is_same = (origin.checked_ends, origin.new_starts) == (theirs.ends, theirs.new_starts)
+    if isinstance(origin, Gapped):
+        is_same = (origin.planned.ends, origin.planned.new_starts) == (theirs.ends, theirs.new_starts)
         return (
             Standing.GAPPED if is_same else f"a command that left a gap in it was interrupted; repeat that, or {_CURE}"
         )
-    if terms.is_move and not origin.is_filling and (common := common_ends(theirs, ours)) is not None:
-        return _standing_of_relative(theirs, ours, common, terms)
+    if request.is_move and not origin.is_filling and (common := common_ends(theirs, ours)) is not None:
+        return _standing_of_relative(theirs, ours, common, request)
     if not origin.is_filling and (origin != ORIGINAL or any(ours.written)):
-        is_copy = bool(origin.ends) and origin.topic_id == theirs.topic_id
+        is_copy = origin.opened and origin.topic_id == theirs.topic_id
         return (
             f"{'its copy has been opened to producers' if is_copy else 'it has other records on the target'}; {_CURE}"
         )
@@ -99,38 +98,40 @@ def common_ends(theirs: TopicState, ours: TopicState) -> tuple[int, ...] | None:
     return tuple(map(min, furthest, ours.written))
 
 
-def _source_refusal(theirs: TopicState, ours: TopicState | None, terms: Terms) -> str | None:
+def _source_refusal(theirs: TopicState, ours: TopicState | None, request: Request) -> str | None:
     """Return why a topic must not be taken from a cluster."""
     origin, copy_id = theirs.origin, ours and ours.topic_id
-    if not terms.is_move:
+    if not request.is_move:
         return None
     if origin.is_filling and origin.topic_id == copy_id:
         return "the source is itself being filled from the target's topic"
-    if origin.is_filling and terms.opens:
+    if origin.is_filling and request.opens:
         return "it is still being filled at the source, and may lack records there"
-    if origin.is_closed and terms.opens and origin.successor != copy_id:
+    if isinstance(origin, Closed) and request.opens and origin.successor != copy_id:
         return "it was closed at the source in favour of another copy; `odradek migrate --give-up` opens it again"
     return None
 
 
-def _is_done(theirs: TopicState, ours: TopicState, terms: Terms) -> bool:
-    origin = ours.origin
-    if not origin.ends or origin.topic_id != theirs.topic_id:
+def _is_done(theirs: TopicState, ours: TopicState, request: Request) -> bool:
+    origin = ours.origin.opened
+    if origin is None or origin.topic_id != theirs.topic_id:
         return False
-    if terms.is_move and theirs.origin.successor != ours.topic_id and (terms.reclaims or origin.is_closed):
+    if request.is_move and not theirs.is_closed_for(ours) and (request.reclaims or ours.origin.is_closed):
         return False
     has_gap = not theirs.new_starts or theirs.new_starts == origin.new_starts
     return has_gap and all(here == there for here, there in zip_longest(origin.ends, theirs.written, fillvalue=0))
 
 
-def _standing_of_relative(theirs: TopicState, ours: TopicState, common: Sequence[int], terms: Terms) -> Standing | str:
+def _standing_of_relative(
+    theirs: TopicState, ours: TopicState, common: Sequence[int], request: Request
+) -> Standing | str:
     """Decide about a topic that has been open, and has a part of its history in common with the source's."""
     own = sum(ours.written) - sum(common)
     if own or len(ours.ends) > len(theirs.ends):
         standing = Standing.DIVERGED
     else:
         standing = Standing.CLOSED if ours.origin.is_closed else Standing.OPEN
-    if standing is Standing.CLOSED or terms.reclaims:
+    if standing is Standing.CLOSED or request.reclaims:
         return standing
     lacking = sum(max(0, end - shared) for end, shared in zip_longest(theirs.written, common, fillvalue=0))
     state = "is closed" if ours.origin.is_closed else "is open to producers"
@@ -139,13 +140,13 @@ def _standing_of_relative(theirs: TopicState, ours: TopicState, common: Sequence
 
 
 def _replicas(plan: Plan, theirs: TopicState) -> int:
-    return plan.terms.replication_factor or min(theirs.replicas, plan.present.capacity.machines)
+    return plan.request.replication_factor or min(theirs.replicas, plan.present.capacity.machines)
 
 
 def _replica_refusal(plan: Plan, theirs: TopicState, standing: Standing) -> str | None:
     down, replicas = plan.present.capacity.down, _replicas(plan, theirs)
     is_created = standing in (Standing.MISSING, Standing.DIVERGED)
-    if not (is_created and down and replicas < theirs.replicas) or plan.terms.replication_factor:
+    if not (is_created and down and replicas < theirs.replicas) or plan.request.replication_factor:
         return None
     return (
         f"it would get {counted(replicas, 'replica')} instead of {theirs.replicas}, since the target lacks "
@@ -164,12 +165,12 @@ def _add_reclaiming(plan: Plan, name: str, theirs: TopicState, ours: TopicState 
 
 
 def _add_definition(plan: Plan, name: str, theirs: TopicState, ours: TopicState | None) -> None:
-    here, partitions = plan.terms.name_of(name), len(theirs.ends)
+    here, partitions = plan.request.name_of(name), len(theirs.ends)
     replicas = _replicas(plan, theirs) if ours is None else ours.replicas
     present = TopicSettings({}, plan.present.capacity.defaults.settings) if ours is None else ours.settings
     changes = settings_to_set(plan, name, present, replicas)
     plan.specs[name] = spec = TopicSpec(partitions, replicas, present.own | changes)
-    if replicas < theirs.replicas and not plan.terms.replication_factor:
+    if replicas < theirs.replicas and not plan.request.replication_factor:
         plan.notes.append(
             f"topic {here} has {counted(replicas, 'replica')} on the target, instead of {theirs.replicas}"
         )
@@ -193,7 +194,7 @@ def _add_offsets(plan: Plan, name: str, theirs: TopicState, ours: TopicState | N
     have = list(zip(ours.starts, ours.reached, strict=True)) if ours else []
     pairs = list(zip_longest(zip(theirs.starts, theirs.ends, strict=True), have))
     if lacking := sum(max(0, end - max(start, own[1] if own else 0)) for (start, end), own in pairs):
-        plan.drifts.append(Drift("topic", plan.terms.name_of(name), "records", None, counted(lacking, "offset")))
+        plan.drifts.append(Drift("topic", plan.request.name_of(name), "records", None, counted(lacking, "offset")))
     for number, (there, own) in enumerate(pairs):
         if own != there:
             text = "no offsets" if own is None else "the offsets {} to {}".format(*own)

@@ -8,21 +8,22 @@ from itertools import zip_longest
 from odradek.copying.copier.cluster_source import ClusterSource
 from odradek.copying.copier.reading_back import last_committed
 from odradek.copying.inventory.model import Inventory, TopicState
-from odradek.copying.inventory.plan import Terms
+from odradek.copying.inventory.plan import Request
 from odradek.copying.offsets import Bound, offsets_at
 from odradek.copying.settings import RETENTION_BYTES, RETENTION_MS
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.origin_tags import Opened
 
 
-def with_allowances(source: ClusterClient, wanted: Inventory, present: Inventory, terms: Terms) -> Inventory:
+def with_allowances(source: ClusterClient, wanted: Inventory, present: Inventory, request: Request) -> Inventory:
     """Return the source's inventory without what a copy need not have. Raises ApiError and OSError."""
     topics = dict(wanted.topics)
     for name in topics.keys() & present.topics.keys():
         ours = present.topics[name]
-        if not ours.origin.is_open or terms.reclaims:
+        if not ours.origin.is_open or request.reclaims:
             topics[name] = _without_expired(source, name, topics[name], ours)
-        elif ours.origin.ends and ours.origin.topic_id == topics[name].topic_id:
+        elif isinstance(ours.origin, Opened) and ours.origin.topic_id == topics[name].topic_id:
             topics[name] = _without_aborted(source, name, topics[name], ours.origin.ends)
     return replace(wanted, topics=topics)
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
 
-from odradek.client.admin.origins import Origin, read_origins, require_filling
+from odradek.client.admin.origins import read_origins, require_filling
 from odradek.client.errors import CommandError
 from odradek.cluster_file.edits import Drift
 from odradek.copying.copier.marks import Opening, change_origins, closing_topics, open_copies, opened_history
@@ -23,7 +23,7 @@ from odradek.copying.migration.moving import Migration
 from odradek.copying.migration.quiet import groups_with_members, signs_of_use
 from odradek.copying.selection import Selection
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.network.protocol.origin_tags import ORIGINAL, Closed, Filling, Gapped, Opened
 from odradek.reporting.plurals import first_few
 from odradek.timer.clock import pause
 
@@ -64,7 +64,7 @@ def switch(migration: Migration, plan: Plan, wait_ms: int) -> Outcome:
     )
     _require_stopped(migration, now, names)
     active = {group.name for group in within(now.groups, names)}.intersection(copies.active_groups)
-    if active and not plan.terms.allow_risky:
+    if active and not plan.request.allow_risky:
         raise CommandError(f"no topic was opened, because group {min(active)} has members on the target")
     migration.copy_records(names)
     origins = {name: now.topics[name].origin for name in selected}
@@ -122,7 +122,9 @@ def _conclude(migration: Migration, plan: Plan, failures: dict[str, str]) -> Out
     """Once the whole cluster has moved, note that in the topics that moved before the rest."""
     if not (failures or migration.selection.is_partial):
         origins = {name: plan.present.topics[name].origin for name in plan.topics_that_are(Standing.DONE)}
-        early = {name: each._replace(is_early=False) for name, each in origins.items() if each.is_early}
+        early = {
+            name: replace(it, is_early=False) for name, it in origins.items() if isinstance(it, Opened) and it.is_early
+        }
         failures = change_origins(migration.transfer.client, early)
     return Outcome(plan.standings.keys() - failures.keys(), failures)
 
@@ -142,7 +144,7 @@ def _require_quiet(migration: Migration, before: Inventory, now: Inventory, name
 def _require_stopped(migration: Migration, now: Inventory, names: Collection[str], signs: Collection[str] = ()) -> None:
     """Raise for these signs of use, and for the members of the source's groups unless the user accepts those."""
     active, transfer = groups_with_members(migration.source, now, names), migration.transfer
-    if transfer.terms.allow_risky:
+    if transfer.request.allow_risky:
         positions = {group.name: own for group, own in within(now.groups, names).items()}
         for name in active:
             text = positions_text(positions.get(name, {})) or "none"
@@ -158,34 +160,39 @@ def _require_stopped(migration: Migration, now: Inventory, names: Collection[str
 
 def open_without_source(target: ClusterClient, selection: Selection, gap: int) -> Outcome:
     """Open the selected topics that are being filled, as they are. New records begin `gap` offsets after their ends."""
-    require_filling(target, [Origin(ZERO_UUID, may_lack=True)])
+    require_filling(target)
     found = read_progress(target, selection)
     failures = found.unread_topics | dict.fromkeys(selection.idle_patterns(found.names), "no topic begins like this")
     openings = {
-        name: _as_it_is(each, gap, selection.is_partial)
+        name: Opening(_as_it_is(each, each.origin, gap, selection.is_partial), each.written)
         for name, each in found.topics.items()
-        if each.origin.is_filling
+        if isinstance(each.origin, Filling | Gapped)
     }
     for name, topic in found.topics.items():
         if topic.origin.is_closed:
             failures[name] = "it is closed, and its successor may be open; `--give-up --without-target` opens it"
-        elif name in selection.named and not (topic.origin.is_filling or topic.origin.ends):
+        elif name in selection.named and topic.origin == ORIGINAL:
             failures[name] = "the target has no copy of it"
     failures |= open_copies(target, openings)
-    copies = {name for name, each in found.topics.items() if each.origin.is_filling or each.origin.ends}
+    copies = {name for name, each in found.topics.items() if each.origin.is_filling or each.origin.opened}
     if not copies and not failures:
         raise CommandError("the target has no copy of any selected topic")
     return Outcome(copies - failures.keys(), failures)
 
 
-def _as_it_is(topic: TopicState, gap: int, is_early: bool) -> Opening:
+def _as_it_is(topic: TopicState, origin: Filling | Gapped, gap: int, is_early: bool) -> Opened:
     """An opening that was interrupted keeps the gap that it has recorded."""
-    origin = topic.origin
-    ends = origin.checked_ends if origin.new_starts else topic.reached
-    new_starts = origin.new_starts or (tuple(end + gap for end in ends) if gap else ())
-    earlier = opened_history(origin, topic.topic_id, ends)
-    opened = Origin(origin.topic_id, ends, origin.complete_ms, (), True, new_starts, earlier, is_early=is_early)
-    return Opening(opened, topic.written)
+    if isinstance(origin, Gapped):
+        return replace(origin.planned, may_lack=True, is_early=is_early)
+    return Opened(
+        origin.topic_id,
+        topic.reached,
+        complete_ms=origin.complete_ms,
+        may_lack=True,
+        new_starts=tuple(end + gap for end in topic.reached) if gap else (),
+        earlier=opened_history(origin, topic.topic_id, topic.reached),
+        is_early=is_early,
+    )
 
 
 def give_up(
@@ -198,7 +205,7 @@ def give_up(
     def doubtful() -> list[str]:
         copies = read_progress(target, Selection(frozenset(closed))).topics if target and closed else {}
         successors = {name: copies[name] for name in closed.keys() & copies.keys()}
-        successors = {name: it for name, it in successors.items() if it.topic_id == closed[name].origin.successor}
+        successors = {name: it for name, it in successors.items() if closed[name].is_closed_for(it)}
         if taken := sorted(name for name, each in successors.items() if not each.origin.is_filling):
             raise CommandError(
                 f"nothing was opened, because the target has taken over {first_few(taken)}; finish the switch with "
@@ -210,7 +217,8 @@ def give_up(
     risk = "its successor may accept records too, and may have some that it lacks"
     if risky := [Drift("topic", name, "producers", "refused", "accepted", risk) for name in doubtful()]:
         confirm(risky)
-    failures = change_origins(source, {name: each.origin._replace(successor=None) for name, each in closed.items()})
+    before = {name: each.origin.before for name, each in closed.items() if isinstance(each.origin, Closed)}
+    failures = change_origins(source, before)
     try:
         doubtful()
     except CommandError:  # a switch has been finished meanwhile

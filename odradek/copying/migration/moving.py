@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 
-from odradek.client.admin.origins import Origin, read_origins
+from odradek.client.admin.origins import read_origins
 from odradek.client.errors import CommandError
 from odradek.copying.copier.cluster_source import ClusterSource
 from odradek.copying.copier.marks import note_progress
@@ -29,6 +29,7 @@ from odradek.copying.topics import is_internal
 from odradek.copying.transfer import Transfer
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.origin_tags import Filling
 from odradek.schemas.registry.admin import RegistryAdmin
 
 _LEFT_OUT = "topic {} is left out: the source has only an unopened copy, and the target has deleted the original"
@@ -63,7 +64,7 @@ class Migration:
         self._subjects: Subjects | None = None
         self._groups: Collection[Group] = ()
         self._leftovers: set[str] = set()
-        self._progress: dict[str, Origin] = {}
+        self._progress: dict[str, Filling] = {}
         """As of the last round that has ended."""
 
     def read_source(self, patience_ms: int | None = None, *, is_at_rest: bool = False) -> Inventory:
@@ -93,9 +94,8 @@ class Migration:
         self._leftovers |= _leftovers(wanted, present) - self.selection.named
         wanted = _without_copies(wanted, self._leftovers)
         if self._follows:  # once the target serves, its groups' rights and its quotas are no longer the source's
-            is_partial = self.selection.is_partial or bool(open_copies_of(wanted, present))
-            transfer.terms = replace(transfer.terms, is_partial=is_partial)
-        plan = transfer.plan(wanted := with_allowances(source, wanted, present, transfer.terms), present)
+            transfer.findings.is_target_in_use = bool(open_copies_of(wanted, present))
+        plan = transfer.plan(wanted := with_allowances(source, wanted, present, transfer.request), present)
         if failures := unrelated(source, transfer.client, plan) | (_given_up(plan) if self._follows else {}):
             transfer.fail(failures)
             plan = transfer.plan(wanted, present)
@@ -120,7 +120,7 @@ class Migration:
         copier.select(names)
         copier.catch_up(closing)
         self._progress = {
-            name: Origin(topic.topic_id, None, began_ms, checked_ends)
+            name: Filling(topic.topic_id, complete_ms=began_ms, checked_ends=checked_ends)
             for name, topic in copier.topics.items()
             if (checked_ends := copier.checked_ends(name)) or topic.is_compacted
         }
@@ -139,6 +139,7 @@ class Migration:
             name: self._progress[name]
             for name, origin in stored.items()
             if name in topics
+            and isinstance(origin, Filling)
             and (topics[name].is_compacted or origin.checked_ends != self._progress[name].checked_ends)
         }
         note_progress(self.transfer.client, changed)
@@ -152,9 +153,8 @@ class Migration:
             if (name, len(topic.ends) - 1) in ends and name in present.topics and present.topics[name].origin.is_filling
         }
         standings = dict.fromkeys(topics.keys() & plan.admitted, Standing.FILLING)
-        compare_positions(
-            found := Plan(replace(progress, topics=topics), present, self.transfer.current_terms(), standings)
-        )
+        found = Plan(replace(progress, topics=topics), present, plan.request, self.transfer.findings, standings)
+        compare_positions(found)
         return found
 
     def bring_positions(self, plan: Plan) -> list[str]:

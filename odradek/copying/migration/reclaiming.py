@@ -14,21 +14,20 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 
-from odradek.client.admin.origins import Origin
 from odradek.client.errors import CommandError
 from odradek.copying.copier.cluster_source import ClusterSource
 from odradek.copying.copier.marks import change_origins, closing_topics, delete_copy, merged
 from odradek.copying.copier.reading_back import has_all_records, is_same_batch, last_batches, last_committed
 from odradek.copying.copier.sides import SourceTopic, TopicFailure
 from odradek.copying.inventory.model import Inventory
-from odradek.copying.inventory.plan import Plan, Standing, Terms
+from odradek.copying.inventory.plan import Plan, Request, Standing
 from odradek.copying.inventory.topics import CLOSING, common_ends
 from odradek.copying.offsets import partitions_of
 from odradek.copying.settings import POLICY, RETENTION_BYTES, RETENTION_MS, UNLIMITED, TopicSettings
 from odradek.copying.transfer import Transfer
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.origin_tags import ORIGINAL, Ancestor
+from odradek.network.protocol.origin_tags import ORIGINAL, Ancestor, Filling
 from odradek.network.protocol.uuids import ZERO_UUID
 
 _FOR_EVER = TopicSettings({POLICY: "delete", RETENTION_MS: UNLIMITED, RETENTION_BYTES: UNLIMITED}, {})
@@ -93,13 +92,13 @@ def reclaim(transfer: Transfer, plan: Plan, survey: Callable[[], Plan], wait_ms:
     return plan
 
 
-def _refilled(plan: Plan, name: str) -> Origin:
+def _refilled(plan: Plan, name: str) -> Filling:
     """The topic lacked nothing when the later of the two was opened."""
     theirs, ours = plan.wanted.topics[name], plan.present.topics[name]
     related = (one.origin for one, other in ((theirs, ours), (ours, theirs)) if one.origin.topic_id == other.topic_id)
-    complete_ms = max((each.complete_ms for each in related), default=0)
+    complete_ms = max((each.opened.complete_ms for each in related if each.opened), default=0)
     history = merged([Ancestor(ours.topic_id, ours.written), *theirs.origin.history, *ours.origin.history])
-    return Origin(theirs.topic_id, None, complete_ms, earlier=history)
+    return Filling(theirs.topic_id, complete_ms=complete_ms, history=history)
 
 
 def _save_surplus(transfer: Transfer, plan: Plan, name: str) -> None:
@@ -113,10 +112,10 @@ def _save_surplus(transfer: Transfer, plan: Plan, name: str) -> None:
     saved = name[: _LONGEST_NAME - len(suffix)] + suffix
     state = replace(ours, starts=starts, ends=ours.written, origin=ORIGINAL, settings=_FOR_EVER)
     wanted = Inventory("", plan.present.taken_ms, {name: state}, [name], declared=plan.present.declared)
-    terms = Terms(
+    request = Request(
         is_partial=True, names={name: saved}, replication_factor=min(ours.replicas, plan.present.capacity.machines)
     )
-    saving = Transfer(client, None, terms, transfer.audience, transfer.throttle)
+    saving = Transfer(client, None, request, transfer.audience, transfer.throttle)
     problem = saving.copy_whole(saving.plan(wanted, saving.read_target(wanted)), _Suffix(client, starts)).get(name)
     reader = ClusterSource(client)
     if problem or not all(has_all_records(reader, each, offsets, saved) for each, offsets in surplus.items()):

@@ -17,7 +17,6 @@ from odradek.client.errors import CommandError
 from odradek.client.times import time_text
 from odradek.cluster_file.export import ACLS, QUOTAS
 from odradek.copying.groups import FAILURES
-from odradek.copying.inventory.checks import Refusals
 from odradek.copying.inventory.model import Inventory
 from odradek.copying.inventory.plan import Plan, Standing
 from odradek.copying.inventory.reading import read_progress
@@ -170,21 +169,21 @@ class Standby:
         shape = _shape_of(progress), _shape_of(copies), schemas, set(self._copied.failures)
         if shape == self._shape and clock.monotonic_ms() - self._surveyed_ms < DEFINITIONS_MS:
             return
-        transfer.refusals = Refusals()
+        transfer.findings.failed, transfer.findings.left_out = {}, {}
         self._adopt(migration.take_up(migration.survey(progress), 0))
         self._shape, self._surveyed_ms = shape, clock.monotonic_ms()
 
     def _adopt(self, plan: Plan) -> None:
         """Let the rounds follow a plan that has been carried out, and remember what it has seen at the source."""
         transfer, wanted = self.migration.transfer, plan.wanted
-        seen, before = wanted.declared, transfer.terms.seen
+        seen, before = wanted.declared, transfer.findings.seen
         if before and (ACLS in wanted.unread_sections or not wanted.has_authorizer):
             seen = replace(seen, acls=before.acls)
         if before and QUOTAS in wanted.unread_sections:
             seen = replace(seen, quotas=before.quotas)
-        transfer.terms = replace(transfer.terms, seen=seen)
+        transfer.findings.seen = seen
         alive = {*wanted.groups, *plan.present.groups}
-        transfer.committed = {group: own for group, own in transfer.committed.items() if group in alive}
+        transfer.findings.committed = {it: own for it, own in transfer.findings.committed.items() if it in alive}
         transfer.recreated.update(plan.topics_that_are(Standing.MISSING, Standing.EMPTY))
         transfer.recreated.intersection_update(plan.admitted)
         for each in plan.lacks.values():

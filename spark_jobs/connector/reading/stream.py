@@ -46,7 +46,7 @@ from odradek.timer.clock import Clock, SystemClock, pause
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from odradek.client.admin.origins import Origin
+    from odradek.network.protocol.origin_tags import Origin
     from odradek.spark_jobs.connector.offsets.group_offsets import GroupCommits
 
 logger = logging.getLogger("spark_jobs.connector.reading.stream")

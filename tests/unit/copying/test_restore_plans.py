@@ -9,17 +9,17 @@ from odradek.cluster_file.sections.acls import AclAddition
 from odradek.copying.groups import Group
 from odradek.copying.inventory.comparison import compare
 from odradek.copying.inventory.model import KAFKA4, Capacity, Inventory, TopicState
-from odradek.copying.inventory.plan import Standing, Terms
+from odradek.copying.inventory.plan import Request, Standing
 from odradek.copying.settings import TopicSettings
-from odradek.network.protocol.origin_tags import Origin
+from odradek.network.protocol.origin_tags import Filling, Gapped, Opened
 
 DAY = 86_400_000
 RUN_MS = 100 * DAY
 SAVED = TopicState(b"a", (2,), (10,), (10,), replicas=3)
 EMPTY = TopicState(b"b", (0,), (0,), (0,), replicas=3)
 USED = replace(EMPTY, ends=(1,), written=(1,))
-FILLED = replace(SAVED, topic_id=b"b", origin=Origin(b"a"))
-OPENED = replace(FILLED, origin=Origin(b"a", (10,)))
+FILLED = replace(SAVED, topic_id=b"b", origin=Filling(b"a"))
+OPENED = replace(FILLED, origin=Opened(b"a", (10,)))
 BILLING = Group("billing", is_share=False)
 
 
@@ -33,8 +33,8 @@ def inventory(topics, acls=(), taken_ms=RUN_MS, capacity=Capacity(3), **more):  
     return Inventory("c", taken_ms, topics, set(topics), declared=declared, capacity=capacity, **more)
 
 
-def plan_for(saved=SAVED, present=None, **terms):
-    return compare(inventory({"t": saved}), inventory({"t": present} if present else {}), Terms(**terms))
+def plan_for(saved=SAVED, present=None, **request):
+    return compare(inventory({"t": saved}), inventory({"t": present} if present else {}), Request(**request))
 
 
 def added(plan):
@@ -49,7 +49,7 @@ def added(plan):
         (EMPTY, Standing.EMPTY, False),
         (FILLED, Standing.FILLING, True),
         (replace(FILLED, ends=(9,), written=(9,)), Standing.FILLING, False),
-        (replace(FILLED, written=(9,), origin=Origin(b"a", checked_ends=(10,))), Standing.FILLING, True),
+        (replace(FILLED, written=(9,), origin=Filling(b"a", checked_ends=(10,))), Standing.FILLING, True),
         (replace(FILLED, starts=(3,)), Standing.FILLING, False),
         (replace(FILLED, starts=(0,)), Standing.FILLING, False),
         (replace(OPENED, ends=(20,), written=(20,)), Standing.DONE, True),
@@ -66,9 +66,9 @@ def test_a_topic_opens_only_with_the_offsets_of_the_run(present, standing, opens
         (USED, "has other records"),
         (replace(EMPTY, written=(1,)), "has other records"),
         (replace(EMPTY, starts=(0, 0), ends=(0, 0), written=(0, 0)), "has 2 partitions"),
-        (replace(FILLED, origin=Origin(b"x")), "copy of another topic"),
-        (replace(FILLED, origin=Origin(b"a", (9,))), "has been opened"),
-        (replace(FILLED, origin=Origin(b"a", checked_ends=(10,), new_starts=(50,))), "left a gap"),
+        (replace(FILLED, origin=Filling(b"x")), "copy of another topic"),
+        (replace(FILLED, origin=Opened(b"a", (9,))), "has been opened"),
+        (replace(FILLED, origin=Gapped(Opened(b"a", (10,), new_starts=(50,)))), "left a gap"),
     ],
 )
 def test_a_topic_that_is_in_the_way_gets_nothing(present, reason):
@@ -76,7 +76,7 @@ def test_a_topic_that_is_in_the_way_gets_nothing(present, reason):
         {"t": SAVED}, [rule("alice", "t"), rule("eve", "t", "deny")], groups={BILLING: {("t", 0): (5, "")}}
     )
     for is_partial in (False, True):
-        plan = compare(wanted, inventory({"t": present}), Terms(is_partial=is_partial))
+        plan = compare(wanted, inventory({"t": present}), Request(is_partial=is_partial))
         assert (reason in plan.refused["t"], plan.drifts, plan.positions) == (True, [], {})
 
 
@@ -85,39 +85,41 @@ ACLS = [rule("alice", "t"), rule("bob", "*"), rule("bob", "g", resource="group")
 
 def test_a_whole_restore_to_an_unused_cluster_adds_all_acls_by_itself():
     for present in ({}, {"t": EMPTY}, {"t": FILLED}, {"unrelated": USED}):
-        assert added(compare(inventory({"t": SAVED}, ACLS), inventory(present), Terms())) == dict.fromkeys(ACLS, False)
+        assert added(compare(inventory({"t": SAVED}, ACLS), inventory(present), Request())) == dict.fromkeys(
+            ACLS, False
+        )
 
 
 def test_a_wide_grant_does_not_reach_a_topic_with_other_records():
-    plan = compare(inventory({"t": SAVED, "u": SAVED}, ACLS), inventory({"u": USED}), Terms())
+    plan = compare(inventory({"t": SAVED, "u": SAVED}, ACLS), inventory({"u": USED}), Request())
     assert added(plan) == {ACLS[0]: True, rule("bob", "t"): True, ACLS[2]: True, ACLS[3]: False}
 
 
 def test_a_partial_restore_narrows_the_acls_and_asks_for_the_grants():
     wanted, denied = inventory({"t": SAVED}, ACLS), {rule("eve", "t", "deny"): False}
-    assert added(compare(wanted, inventory({}), Terms(is_partial=True))) == denied | {
+    assert added(compare(wanted, inventory({}), Request(is_partial=True))) == denied | {
         rule("alice", "t"): True,
         rule("bob", "t"): True,
     }
-    assert added(compare(wanted, inventory({}), Terms(is_partial=True, without_grants=True))) == denied
+    assert added(compare(wanted, inventory({}), Request(is_partial=True, without_grants=True))) == denied
 
 
 def test_another_name_gets_the_denies_of_the_run_and_of_the_target_but_no_grants_or_positions():
     wanted = inventory({"t": SAVED}, ACLS, groups={BILLING: {("t", 0): (5, "")}})
     present = inventory({"t": USED}, [rule("mallory", "t", "deny")])
-    plan = compare(wanted, present, Terms(is_partial=True, names={"t": "copy"}))
+    plan = compare(wanted, present, Request(is_partial=True, names={"t": "copy"}))
     assert (added(plan), plan.positions) == ({rule(each, "copy", "deny"): False for each in ("eve", "mallory")}, {})
 
 
 def test_a_target_without_an_authorizer_is_risky():
-    plan = compare(inventory({"t": SAVED}, ACLS), inventory({}, has_authorizer=False), Terms())
+    plan = compare(inventory({"t": SAVED}, ACLS), inventory({}, has_authorizer=False), Request())
     assert [each.kind for each in plan.drifts if each.risk] == ["acl"]
 
 
 @pytest.mark.parametrize(("position", "new_starts", "expected"), [(5, (), 5), (12, (), 10), (12, (15,), 12)])
 def test_a_position_is_set_also_backwards_but_never_beyond_the_next_record(position, new_starts, expected):
     wanted = inventory({"t": replace(SAVED, new_starts=new_starts)}, groups={BILLING: {("t", 0): (position, "m")}})
-    plan = compare(wanted, inventory({"t": FILLED}, groups={BILLING: {("t", 0): (99, "")}}), Terms())
+    plan = compare(wanted, inventory({"t": FILLED}, groups={BILLING: {("t", 0): (99, "")}}), Request())
     assert (plan.positions, list(plan.differences)) == ({BILLING: {("t", 0): (expected, "m")}}, ["t"])
 
 
@@ -125,7 +127,7 @@ def test_a_position_is_set_also_backwards_but_never_beyond_the_next_record(posit
 def test_a_group_with_members_holds_only_its_own_topics(allow_risky):
     wanted = inventory({"t": SAVED, "u": SAVED}, groups={BILLING: {("t", 0): (5, "")}})
     present = inventory({"t": FILLED, "u": FILLED}, active_groups=["billing"])
-    plan = compare(wanted, present, Terms(allow_risky=allow_risky))
+    plan = compare(wanted, present, Request(allow_risky=allow_risky))
     assert (list(plan.differences), plan.positions) == ([] if allow_risky else ["t"], {})
     assert ("t-0 at 5" if allow_risky else "keeps t from opening") in plan.notes[0]
 
@@ -135,12 +137,12 @@ def test_a_group_with_members_holds_only_its_own_topics(allow_risky):
     [(Capacity(5), None, 3), (Capacity(2), None, 2), (Capacity(3, [7]), None, 3), (Capacity(2, [7]), 2, 2)],
 )
 def test_the_number_of_replicas(capacity, chosen, replicas):
-    plan = compare(inventory({"t": SAVED}), inventory({}, capacity=capacity), Terms(replication_factor=chosen))
+    plan = compare(inventory({"t": SAVED}), inventory({}, capacity=capacity), Request(replication_factor=chosen))
     assert plan.specs["t"].replication_factor == replicas
 
 
 def test_a_broker_that_is_down_costs_no_replica():
-    assert "-r" in compare(inventory({"t": SAVED}), inventory({}, capacity=Capacity(2, [7])), Terms()).refused["t"]
+    assert "-r" in compare(inventory({"t": SAVED}), inventory({}, capacity=Capacity(2, [7])), Request()).refused["t"]
 
 
 @pytest.mark.parametrize(
@@ -150,7 +152,7 @@ def test_a_broker_that_is_down_costs_no_replica():
 def test_a_retention_grows_by_the_age_of_the_run_only_if_it_would_delete_records(oldest_days, age_ms, days):
     settings = TopicSettings({"retention.ms": str(7 * DAY)}, {})
     saved = replace(SAVED, settings=settings, timestamps=range(RUN_MS - oldest_days * DAY, RUN_MS))
-    plan = compare(inventory({"t": saved}), inventory({}, taken_ms=RUN_MS + age_ms), Terms())
+    plan = compare(inventory({"t": saved}), inventory({}, taken_ms=RUN_MS + age_ms), Request())
     assert plan.specs["t"].configs == {"retention.ms": str(days * DAY)}
     assert [f"retention.ms={7 * DAY}`" in each for each in plan.notes] == [True] * (days != 7)
 
@@ -158,6 +160,6 @@ def test_a_retention_grows_by_the_age_of_the_run_only_if_it_would_delete_records
 @pytest.mark.parametrize("is_share", [False, True])
 def test_a_missing_feature_is_named_and_risky_only_if_positions_would_be_lost(is_share):
     wanted = inventory({"t": SAVED}, features=[KAFKA4], groups={Group("g", is_share): {("t", 0): (5, "")}})
-    lacking, able = (compare(wanted, inventory({}, features=each), Terms()) for each in ([], [KAFKA4]))
+    lacking, able = (compare(wanted, inventory({}, features=each), Request()) for each in ([], [KAFKA4]))
     assert (KAFKA4 in lacking.lacks, any(each.risk for each in lacking.drifts)) == (True, is_share)
     assert (able.lacks, any(each.risk for each in able.drifts)) == ({}, False)

@@ -6,8 +6,8 @@ import threading
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
-from odradek.client.admin.origins import Origin
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.origin_tags import Origin
 from odradek.spark_jobs.connector.offsets.sizes import Sample
 from odradek.spark_jobs.options.read import EARLIEST, Partition, ReadOptions
 from odradek.timer.clock import ManualClock

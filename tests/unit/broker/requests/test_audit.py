@@ -31,7 +31,7 @@ from odradek.network.protocol.messages.expire_delegation_token import ExpireDele
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.messages.renew_delegation_token import RenewDelegationTokenRequest
 from odradek.network.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
-from odradek.network.protocol.origin_tags import Origin
+from odradek.network.protocol.origin_tags import Filling, Opened
 from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.reporting.audit import AUDIT_LOGGER, AuditLog
 from tests.support import wire
@@ -266,7 +266,7 @@ def test_the_offsets_of_a_share_group(broker, lines):
 def test_the_positions_that_a_standby_brings_are_limited(broker, lines):
     broker.create("followed")
     with client_of(broker) as client:
-        write_origins(client, {"followed": Origin(b"s" * 16)})
+        write_origins(client, {"followed": Filling(b"s" * 16)})
         for _ in range(8):
             for topic in ("followed", "first"):
                 set_start_offsets(client, "standby", {TopicPartition(topic, 0): 0})
@@ -319,7 +319,7 @@ def test_a_filled_topic_has_a_line_for_each_state_and_none_for_its_progress(brok
     lines()
     source = b"s" * 16
     with client_of(broker) as client:
-        for origin in (Origin(source), Origin(source, complete_ms=5), Origin(source, (0,))):
+        for origin in (Filling(source), Filling(source, complete_ms=5), Opened(source, (0,))):
             write_origins(client, {"copy": origin})
     assert lines() == [
         line("mark", "topic", "copy", state=each) for each in ("is being filled", "is open to producers")

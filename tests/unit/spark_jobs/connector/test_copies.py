@@ -4,8 +4,7 @@ import pytest
 
 pytest.importorskip("pyspark.sql.streaming.datasource")
 
-from odradek.client.admin.origins import Origin
-from odradek.network.protocol.origin_tags import ORIGINAL, Ancestor
+from odradek.network.protocol.origin_tags import ORIGINAL, Ancestor, Closed, Filling, Opened
 from odradek.spark_jobs.connector.cluster import DataLossError
 from odradek.spark_jobs.connector.offsets.planning import Range, from_json, to_json
 from odradek.spark_jobs.connector.offsets.position import INITIAL, Position
@@ -21,7 +20,8 @@ KEEP, REWIND = ({"odradek.ahead.of.copy": each} for each in ("keep", "rewind"))
 
 def copy(ends=(10,), of=OLD_ID, **more):
     """It has had 20 records since it was opened."""
-    return MadeUpCluster({}, {A: 30}, ids={"t": NEW_ID}, copies={"t": Origin(of, ends, **more)})
+    origin = Opened(of, ends, **more) if ends else Filling(of, **more)
+    return MadeUpCluster({}, {A: 30}, ids={"t": NEW_ID}, copies={"t": origin})
 
 
 def next_start(cluster, start, **options):
@@ -105,14 +105,14 @@ def test_a_position_continues_across_several_copies_as_far_as_they_have_its_reco
 
 def test_a_topic_that_is_filled_again_is_refused_for_its_history_too():
     with pytest.raises(DataLossError, match="still being filled"):
-        next_start(copy(None, OTHER_ID, earlier=(Ancestor(OLD_ID, (10,)),)), at({A: 3}), **UNGUARDED)
+        next_start(copy(None, OTHER_ID, history=(Ancestor(OLD_ID, (10,)),)), at({A: 3}), **UNGUARDED)
 
 
 @pytest.mark.parametrize("options", [{}, UNGUARDED, REWIND])
-@pytest.mark.parametrize("origin", [ORIGINAL, Origin(OLD_ID, (10,))], ids=["an original", "a copy"])
+@pytest.mark.parametrize("origin", [ORIGINAL, Opened(OLD_ID, (10,))], ids=["an original", "a copy"])
 def test_a_query_does_not_return_to_the_closed_topic_that_it_has_left(origin, options):
     cluster = copy()
-    cluster.copies["t"] = origin._replace(successor=OLD_ID)
+    cluster.copies["t"] = Closed(origin, OLD_ID)
     with pytest.raises(DataLossError, match="topic t is closed in this cluster"):
         next_start(cluster, at({A: 40}), **options)
     assert next_start(cluster, at({A: 25}, NEW_ID), **options) == 25

@@ -9,7 +9,7 @@ from odradek.broker.replication.leader.gap_reads import offset_behind_gaps
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID
 from odradek.log.records.stored_checks import gap_batch
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.origin_tags import ORIGINAL, Origin
+from odradek.network.protocol.origin_tags import ORIGINAL, Closed, Filling, Opened
 
 ID = bytes(range(16))
 
@@ -17,13 +17,13 @@ ID = bytes(range(16))
 @pytest.mark.parametrize(
     ("origin", "partition", "offset", "is_searched"),
     [
-        (Origin(ID), 0, 500, True),
-        (Origin(ID, (99, 10)), 1, 9, True),
-        (Origin(ID, (99, 10)), 1, 10, False),
-        (Origin(ID, (99, 10), new_starts=(199, 110)), 1, 109, True),
-        (Origin(ID, (99, 10), new_starts=(199, 110)), 1, 110, False),
-        (Origin(ID, (99,)), 1, 0, False),
-        (ORIGINAL._replace(successor=ID), 0, 0, False),
+        (Filling(ID), 0, 500, True),
+        (Opened(ID, (99, 10)), 1, 9, True),
+        (Opened(ID, (99, 10)), 1, 10, False),
+        (Opened(ID, (99, 10), new_starts=(199, 110)), 1, 109, True),
+        (Opened(ID, (99, 10), new_starts=(199, 110)), 1, 110, False),
+        (Opened(ID, (99,)), 1, 0, False),
+        (Closed(ORIGINAL, ID), 0, 0, False),
         (None, 0, 0, False),
     ],
 )
