@@ -456,8 +456,10 @@ class Partition(LeaderSyncs):
             if log is None:
                 raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             self.truncations += 1
+            maintenance = self.environment.log_manager.maintenance
+            maintenance.lower_recovery_points({log: 0})
             start_after_remote(log, offset, log_start_offset, epochs, snapshot, salvages=salvages)
-            self.environment.log_manager.maintenance.checkpoint(log.parent_dir)
+            maintenance.checkpoint(log.parent_dir)
 
     @contextmanager
     def _future_log_errors(self, is_future: bool) -> Iterator[None]:

@@ -198,7 +198,7 @@ def _start_over(
     start = offset if log_start_offset is None else log_start_offset
     given_up = range(min(offset, log.local_log_start_offset), log.log_end_offset)
     undeleted = log.start.undeleted(range(log.log_end_offset))
-    log.journal.leave(offset)
+    log.journal.leave(0)
     log.offsets.change_start(Cutting(start))
     unseal(log.directory, local.segments.base_offsets())
     if remote is not None:

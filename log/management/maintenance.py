@@ -172,6 +172,14 @@ class LogMaintenance:
                         for log in filter(self._table.holds, logs)
                     )
 
+    def lower_recovery_points(self, limits: Mapping[PartitionLog, int]) -> None:
+        """As `store_recovery_points`, but no line rises.
+
+        This precedes a cut, or a start after a crash would take the log for shortened.
+        """
+        stored = {log: log.local.log_dir.stored_recovery_points.offsets.get(log.topic_partition, 0) for log in limits}
+        self.store_recovery_points({log: limit for log, limit in limits.items() if limit < stored[log]})
+
     def forget_deleted(self, logs: Collection[PartitionLog]) -> None:
         """Remove the lines of deleted logs from the checkpoints. This must precede a new log of the same name."""
         for log_dir in self._live_dirs():

@@ -480,10 +480,9 @@ class LogManager:
         With `salvages`, what is cut is kept in `.salvaged` files. See `cut_tail` for `is_committed`.
         """
         cut: list[PartitionLog] = []
-        for tp, offset in offsets.items():
-            log = self.get_log(tp, is_future)
-            if log is None:
-                continue
+        limits = {log: offset for tp, offset in offsets.items() if (log := self.get_log(tp, is_future)) is not None}
+        self.maintenance.lower_recovery_points(limits)
+        for log, offset in limits.items():
             with self._cleaning_stopped(log, offset):
                 if cut_tail(log, offset, salvages=salvages, is_committed=is_committed):
                     cut.append(log)
@@ -502,11 +501,12 @@ class LogManager:
         """Empty a log and let it go on at `offset`."""
         log = self.get_log(tp, is_future)
         if log is not None:
+            stored = self._dirs[log.parent_dir].stored_recovery_points.offsets.get(tp, 0)
+            self.maintenance.lower_recovery_points({log: 0})
             with self._cleaning_stopped(log, -1):
                 start_over(log, offset, log_start_offset, salvages=salvages)
             # An empty log has nothing to recover, so many new replicas need not each raise their line.
-            stored = self._dirs[log.parent_dir].stored_recovery_points.offsets
-            self.maintenance.store_recovery_points({log: stored.get(tp, 0)})
+            self.maintenance.store_recovery_points({log: stored})
             self._checkpoint_start(log)
 
     def _checkpoint_start(self, log: PartitionLog) -> None:

@@ -56,6 +56,7 @@ class WaitingLogs:
         One that has been changed or removed meanwhile goes on waiting, since only a start records a loss.
         """
         tp, kind = parse_dir_name(os.path.basename(directory))
+        options = replace(options, synced_offset=self._replay.synced.get(directory, 0))
         if kind is DirectoryKind.DELETE:
             return self._open_deleted(directory, options)
         if kind is not DirectoryKind.CURRENT:

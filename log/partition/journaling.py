@@ -192,7 +192,8 @@ class LogJournal:
     def _end_term(self, link: JournalLink) -> None:
         if link.is_open:
             self._local.sync(self._local.log_end_offset, since=min(link.synced_offset, self._local.recovery_point))
-        self._store_link(link._replace(is_open=False), sync=link.is_open)
+        # A start takes a log that ends below the link's offset for shortened.
+        self._store_link(link._replace(is_open=False), sync=link.is_open or link != self.link)
 
     def close_link(self) -> None:
         """End the term of a log that has been closed. Its pieces could do no harm, so this need not be durable."""

@@ -40,7 +40,7 @@ def scan_segment(
     except UnreadableError:
         raise  # it may be read again, so it is no reason for a cut
     except (CorruptRecordError, InvalidRecordError) as error:
-        logger.warning("%s: invalid data at position %d, truncating the log there: %s", segment.path, scan.valid, error)
+        logger.warning("%s: invalid data at position %d: %s", segment.path, scan.valid, error)
     if scan.new_epochs and epochs is not None:
         epochs.flush()
     largest = TimestampOffset(scan.indexer.max_timestamp, scan.indexer.offset_of_max_timestamp)

@@ -155,6 +155,8 @@ class Replay:
         """That of the journal once it is freed. None if no journal is left to be used."""
         self.is_short = False
         """Whether the disk has too little room for the journal to be used in this run."""
+        self.synced: dict[str, int] = {}
+        """By partition directory: the offset at which the journal's pieces end, whether they fit or not."""
         self._log_dir = log_dir
         self._is_damaged = False
         self._waiting: dict[str, LinkedLog] = {}
@@ -177,6 +179,7 @@ class Replay:
         if content is None:
             return
         self._is_damaged = content.is_damaged
+        self.synced = {log.directory: log.pieces[-1].end_offset for log in plan.linked if log.pieces}
         fitted = map_logs(self._apply_or_wait, plan.linked)
         lost = [log.directory for log, fits in zip(plan.linked, fitted, strict=True) if content.is_damaged or not fits]
         left = [each[0].name for each in plan.unlinked if not is_in_segment(os.path.join(path, each[0].name), each)]

@@ -28,9 +28,9 @@ from odradek.log.partition.leader_epoch import LeaderEpochCache
 from odradek.log.partition.local.local_log import LogEnvironment, open_segment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.producer_replay import open_transactions_at
-from odradek.log.records.batch import ATTRIBUTES_OFFSET, HEADER, HEADER_SIZE, LOG_OVERHEAD
-from odradek.log.records.checksum import crc32c
+from odradek.log.records.batch import HEADER, HEADER_SIZE, LOG_OVERHEAD
 from odradek.log.recovery.history_mark import HISTORY_MARK
+from odradek.log.recovery.synced_part import ends_with_whole_batch, position_after
 from odradek.log.segments.batch_scan import intact_in
 from odradek.log.segments.collection import LogSegments
 from odradek.log.segments.salvage import SALVAGED_SUFFIX, salvage_tail
@@ -113,7 +113,11 @@ class LoadChecks:
                 check = bounded
         size, end = _size_of(check), _end_of(check)
         unread = [page for page in check.unreadable.get(LOG_SUFFIX, ()) if (page + 1) * PAGE_BYTES > size]
-        is_damage = end < recovery_point and (bool(unread) or self._ends_with_whole_batch(segment, size))
+        is_damage = end < recovery_point and (
+            bool(unread)
+            or position_after(segment.records, size, recovery_point) == segment.size
+            or ends_with_whole_batch(segment.records, size)
+        )
         is_cut = size < segment.size and not is_damage
         if is_cut:
             if len(unread) > _CUT_PAGES:
@@ -126,24 +130,44 @@ class LoadChecks:
             end = recovery_point
         check = self._check(segment, end, has_changed_aborts=not self._has_sealed_aborts(segment))
         if check.damage:  # before the indexes: once they lead past the damage, no later start would notice it
-            self._segments.add(open_segment(self._directory, end, self._config, self._env, create=True))
-            fsync_directory(self._directory)
+            self._add_segment(end)
         self._apply(segment, check)
         return is_cut
 
-    def check_unreadable(self, segment: LogSegment, recovery_point: int) -> bool:
-        """Check a segment whose recovery has met a read error. Returns whether the end of the log was cut."""
+    def check_in_place(self, segment: LogSegment, synced: int) -> bool:
+        """Check an unflushed segment that is unreadable or known to be damaged. Returns whether the log was cut."""
         following = self._segments.higher(segment.base_offset)
+        self._end_recovery(segment)
+        if following is None:
+            return self.check_last(segment, synced, ())
+        self.check_closed(segment, following.base_offset, ())
+        return False
+
+    def is_known_damaged(self, segment: LogSegment) -> bool:
+        """Whether a closed segment has recorded damage, or another size than its seal. A recovery would hide that."""
+        seal = self._seals.get(base := segment.base_offset)
+        return any(each.segment == base for each in self._recorded) or (seal is not None and seal.size != segment.size)
+
+    def check_damaged(self, segment: LogSegment, end_offset: int) -> None:
+        """Check and close a segment whose recovery has met damage, and has emptied its transaction index."""
+        self._end_recovery(segment)
+        segment.records.flush()
+        if self._segments.higher(segment.base_offset) is None:
+            self._add_segment(end_offset)
+        self._apply(segment, self._check(segment, end_offset, has_changed_aborts=True))
+
+    def _end_recovery(self, segment: LogSegment) -> None:
+        """Take the leader epochs from the intact batches of a segment whose scan has stopped early."""
         segment.become_inactive()
         segment.records.dirty = True
         for _, offset, batch in intact_in(segment.records, segment.base_offset):
             if batch.partition_leader_epoch >= 0:
                 self._epochs.confirm(batch.partition_leader_epoch, offset)
         self._epochs.flush()
-        if following is None:
-            return self.check_last(segment, recovery_point, ())
-        self.check_closed(segment, following.base_offset, ())
-        return False
+
+    def _add_segment(self, base_offset: int) -> None:
+        self._segments.add(open_segment(self._directory, base_offset, self._config, self._env, create=True))
+        fsync_directory(self._directory)
 
     def record(self, log: PartitionLog) -> None:
         """Give the opened log the damage that was found, and the notes on its marker files. Raises `StorageError`."""
@@ -155,16 +179,6 @@ class LoadChecks:
         found = [each for base, damage in self._found.items() if log.local.segments.get(base) for each in damage]
         if found or self._recorded:
             change_damage(log, lambda _: found, announces=False)
-
-    def _ends_with_whole_batch(self, segment: LogSegment, position: int) -> bool:
-        """Whether its length or its checksum shows that the invalid rest of the file is one batch, with all bytes."""
-        size = segment.size - position
-        if not HEADER_SIZE <= size <= self._config.max_message_bytes:
-            return False
-        file = segment.records.open()
-        data = pread_fully(file.fd, size, position)
-        _, length, _, _, checksum, *_ = HEADER.unpack_from(data)
-        return bool(length == size - LOG_OVERHEAD or checksum == crc32c(data[ATTRIBUTES_OFFSET:]))
 
     def _has_sound_files(self, segment: LogSegment, end_offset: int | None, names: Collection[str]) -> bool:
         base = segment.base_offset

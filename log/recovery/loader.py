@@ -11,7 +11,7 @@ from itertools import zip_longest
 from typing import TypeVar
 
 from odradek.log.config import MAX_INT64, LogConfig
-from odradek.log.deletion.cuts import LoadingCuts
+from odradek.log.deletion.cuts import IntactPart, LoadingCuts
 from odradek.log.deletion.retention import remove_below_start
 from odradek.log.errors import (
     CorruptCheckpointError,
@@ -58,6 +58,7 @@ from odradek.log.recovery.after_crash import batch_epochs, correct_epochs, resto
 from odradek.log.recovery.load_checks import LoadChecks, lacks_index
 from odradek.log.recovery.lost_ends import is_lost_end, unsynced_from
 from odradek.log.recovery.rebuild_marker import begin_rebuild, discard_rebuild, end_rebuild, is_rebuild_marker
+from odradek.log.recovery.synced_part import KeptPart, kept_part
 from odradek.log.recovery.unsynced import hold_link, keep_link, rewrite_unsynced
 from odradek.log.segments.collection import LogSegments
 from odradek.log.segments.file_records import FileRecords
@@ -79,7 +80,8 @@ class LoadOptions:
 
     `log_start_offset` and `recovery_point` are from the log directory's checkpoints (0 if they have no entry). `clean`:
     the log directory has the clean-shutdown marker. `on_progress(segments left, bytes done)` is called as segments are
-    recovered. Compaction or a known loss may explain a gap below `explained_below`.
+    recovered. Compaction or a known loss may explain a gap below `explained_below`. `synced_offset` is how far the
+    journal shows the log to have been synced.
     """
 
     log_start_offset: int = 0
@@ -87,6 +89,7 @@ class LoadOptions:
     clean: bool = True
     on_progress: Callable[[int, int], None] | None = None
     explained_below: int = 0
+    synced_offset: int = 0
 
 
 def open_log(
@@ -387,11 +390,13 @@ class _Loader:
         if not has_crashed and len(self.segments):
             self._check_clean_end()
         options = self.options
+        synced = options.recovery_point
         if not options.clean:
-            self._recover_unflushed(has_crashed=has_crashed)
+            synced = max(synced, options.synced_offset, (read_link(self.directory) or JournalLink(0)).synced_offset)
+            self._recover_unflushed(max(synced, self.checks.flushed_below()), has_crashed=has_crashed)
         is_blank = not len(self.segments) and not self._shows_records()
         end = self._log_end_unless_below_start()
-        self.is_shortened |= not is_blank and (end is None or end < options.recovery_point)
+        self.is_shortened |= not is_blank and (end is None or end < synced)
         if end is None:
             self.segments.add(self._new_segment(options.log_start_offset))
             end = options.log_start_offset
@@ -420,7 +425,8 @@ class _Loader:
             logger.warning("%s: the log ends at %d, but was flushed up to %d", self.tp, end, options.recovery_point)
             self.options = replace(options, clean=False)
 
-    def _recover_unflushed(self, *, has_crashed: bool) -> None:
+    def _recover_unflushed(self, synced: int, *, has_crashed: bool) -> None:
+        """Rebuild the indexes from the recovery point on. What is invalid below `synced` is damage, and stays."""
         pending = self.segments.from_floor(self.options.recovery_point)
         unsynced = self._unsynced_from() if has_crashed and len(pending) > 1 else MAX_INT64
         done = 0
@@ -428,18 +434,19 @@ class _Loader:
             if self.options.on_progress is not None:
                 self.options.on_progress(len(pending) - number, done)
             done += segment.size
-            try:
-                if not self._recover_segment(segment):
-                    break
-            except OffsetsOutOfOrderError as error:
-                logger.warning("%s: emptying segment %d: %s", self.tp, segment.base_offset, error)
-                self.cuts.cut_tail(segment, None)
+            if self.segments.get(segment.base_offset) is not segment:  # it has been cut off with an earlier one's end
                 break
+            if number + 1 < len(pending) and self.checks.is_known_damaged(segment):
+                self.rebuilt_segment = True
+                self.checks.check_in_place(segment, synced)
+                continue
+            try:
+                is_whole = self._recover_segment(segment, synced)
             except UnreadableError as error:
                 logger.warning("%s: %s", self.tp, error)
-                self.is_shortened |= self.checks.check_unreadable(segment, self.options.recovery_point)
+                self.is_shortened |= self.checks.check_in_place(segment, synced)
                 continue
-            if number + 1 < len(pending):
+            if is_whole and number + 1 < len(pending):
                 gap = range(segment.read_next_offset(), pending[number + 1].base_offset)
                 if is_lost_end(gap, unsynced):
                     logger.warning("%s: truncating to %d, where its unsynced end has a gap", self.tp, gap.start)
@@ -463,8 +470,8 @@ class _Loader:
             self.gap_offset = gap.start
             logger.warning("%s: offsets %d to %d are missing", self.tp, gap.start, gap.stop - 1)
 
-    def _recover_segment(self, segment: LogSegment) -> bool:
-        """Rebuild the segment's indexes; False if it was damaged, and has been cut."""
+    def _recover_segment(self, segment: LogSegment, synced: int) -> bool:
+        """Rebuild the segment's indexes. Returns False if it is damaged, or has been cut."""
         self.rebuilt_segment = True
         unseal(self.directory, [segment.base_offset])
         producers = self._new_producer_state()
@@ -475,8 +482,20 @@ class _Loader:
             segment.base_offset,
             self.env.clock.wall_ms(),
         )
-        intact = scan_segment(segment, producers, self.epochs, is_in_tail=True)
+        try:
+            intact = scan_segment(segment, producers, self.epochs, is_in_tail=True)
+        except SegmentOffsetOverflowError:
+            if self._keep_damage(segment, synced):
+                return False
+            raise
+        except OffsetsOutOfOrderError as error:
+            if not self._keep_damage(segment, synced):
+                logger.warning("%s: emptying segment %d: %s", self.tp, segment.base_offset, error)
+                self.cuts.cut_tail(segment, None)
+            return False
         is_whole = intact.size == segment.size
+        if (not is_whole or _skips(segment, synced - 1)) and self._keep_damage(segment, synced):
+            return False
         if is_whole:
             segment.finish_recovery(intact.size, intact.largest)
         else:
@@ -484,6 +503,23 @@ class _Loader:
         # Not synced: if it is lost or torn at another crash, this is done again.
         producers.take_snapshot(sync=False)
         return is_whole
+
+    def _keep_damage(self, segment: LogSegment, synced: int) -> bool:
+        """Record the damage that a segment has below `synced`, and cut only a torn tail. False if it has none."""
+        base, following = segment.base_offset, self.segments.higher(segment.base_offset)
+        if synced <= max(base, self.options.log_start_offset, self.stored_start):  # a recovery point follows the start
+            return False
+        end = MAX_INT64 if following is None else following.base_offset
+        kept = kept_part(segment.records, base, min(synced, end))
+        if end < synced or kept.end_offset < end == synced:  # all of it was synced
+            kept = KeptPart(segment.size, end, kept.has_damage or kept.size < segment.size)
+        if kept.has_damage:
+            if kept.size < segment.size:
+                self.cuts.cut_tail(segment, IntactPart(kept.size, kept.end_offset, segment.max_timestamp))
+            elif kept.end_offset < end:
+                self.cuts.cut_after(segment)
+            self.checks.check_damaged(segment, kept.end_offset)
+        return kept.has_damage
 
     def _log_end_unless_below_start(self) -> int | None:
         """The log end offset; None, with everything dropped, if there is no segment or it ends before the start."""
@@ -499,3 +535,9 @@ class _Loader:
 
     def _in_dir(self, name: str) -> str:
         return os.path.join(self.directory, name)
+
+
+def _skips(segment: LogSegment, offset: int) -> bool:
+    """Whether a scanned segment's batches pass over an offset, as if a base offset had changed."""
+    found = segment.translate_offset(offset) if offset >= segment.base_offset else None
+    return found is not None and found.offset > offset

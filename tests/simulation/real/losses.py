@@ -11,6 +11,8 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from random import Random
 
+from odradek.log.records.batch import HEADER_SIZE, MAGIC_OFFSET
+from odradek.log.records.headers import walk_memory
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.brokers import Cluster, SimBroker
@@ -88,6 +90,17 @@ def change_segments(disk: Directory, rng: Random) -> None:
             log.names[f"{base}.log"] = File(content[: rng.choice((0, rng.randint(0, len(content))))])
 
 
+def flip_bits(disk: Directory, rng: Random) -> None:
+    """A bit of a record flips, mostly in the last segment, which a start after a crash reads."""
+    for log, bases in _some_logs(disk, rng, UNCOMPACTED):
+        name = f"{rng.choice((bases[-1], rng.choice(bases)))}.log"
+        content = bytearray(log.names[name].durable)
+        if headers := list(walk_memory(memoryview(bytes(content)))) if any(content[-HEADER_SIZE:]) else []:
+            header = rng.choice(headers)
+            content[header.position + rng.randrange(MAGIC_OFFSET, header.size)] ^= 1 << rng.randrange(8)
+            log.names[name] = File(bytes(content))
+
+
 def lose_checkpoints(disk: Directory, rng: Random) -> None:
     names = (*OFFSET_CHECKPOINTS, *OWN_FILES, "leader-epoch-checkpoint")
     for directory in (*disk.names.values(), *(log_dir.names[name] for log_dir, name in _partitions(disk))):
@@ -118,6 +131,7 @@ DAMAGES: dict[str, Damage | None] = {
     "lost tails": lose_tails,
     "lost first segments": lose_first_segments,
     "changed segments": change_segments,
+    "flipped bits": flip_bits,
     "lost checkpoints": lose_checkpoints,
     "changed checkpoints": change_checkpoints,
 }

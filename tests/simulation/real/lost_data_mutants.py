@@ -24,7 +24,7 @@ from odradek.log.recovery import loader
 from odradek.network.protocol.replica_tags import Doubt
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations
-from tests.simulation.real import elections, power_cuts
+from tests.simulation.real import elections, only_replicas, power_cuts
 from tests.simulation.real.lost_data import (
     a_controller_misses_that_the_leader_has_restarted,
     a_doubt_outlasts_a_clean_stop,
@@ -235,3 +235,8 @@ def a_follower_fetches_on_without_its_disk(patch):
 @mutation(Invariant.DURABILITY, power_cuts.a_batch_that_the_leader_lost_before_its_roll_is_stored_once)
 def a_recovery_keeps_what_follows_a_lost_end(patch):
     patch.setattr(loader, "is_lost_end", lambda gap, unsynced: False)
+
+
+@mutation(Invariant.DURABILITY, only_replicas.a_bit_that_flips_before_a_crash_costs_one_batch)
+def damage_passes_for_a_torn_tail(patch):
+    patch.setattr(loader._Loader, "_keep_damage", lambda self, segment, synced: False)

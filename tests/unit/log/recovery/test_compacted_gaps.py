@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from odradek.log.cleaner.threads import CleanerConfig
+from odradek.log.files.seals import unseal
 from odradek.log.records.record import Record
 from tests.support.batches import build_batch
 from tests.unit.log.harness import SMALL, append, batch, contents
@@ -40,6 +41,7 @@ def test_only_lost_offsets_are_a_gap(tmp_path, lost):
     (tmp_path / "cleaner-offset-checkpoint").write_text("")  # as after a crash before the end of the pass
     if lost:
         os.truncate(log.local.segments.get(10).path, len(batch(VALUE)))
+        unseal(log.directory, [10])  # it had not been flushed
     manager = start(tmp_path)
     assert manager.get_log(A0).losses.gap_offset == (11 if lost else None)
     assert manager.get_log(A0).log_end_offset == 16

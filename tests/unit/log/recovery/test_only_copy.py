@@ -168,6 +168,8 @@ def damage(log_dir: Path, position: int) -> tuple[Path, bytes]:
 def forget_clean_shutdown(log_dir: Path) -> None:
     (log_dir / ".kafka_cleanshutdown").unlink()
     (log_dir / "recovery-point-offset-checkpoint").unlink()
+    for seal in log_dir.rglob("*.seal.deleted"):  # nothing shows that the records were synced
+        seal.unlink()
 
 
 @pytest.mark.parametrize("position", [8, 110], ids=["length", "content"])

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from odradek.log.deletion.cuts import cut_tail, start_over
-from odradek.log.files.seals import SEAL_SUFFIX, read_seal
+from odradek.log.files.seals import SEAL_SUFFIX, read_seal, unseal
 from odradek.log.integrity.scrubbing import scrub_segment
 from odradek.log.management.scrubber import POSITION_FILE
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT
@@ -77,6 +77,7 @@ def test_a_gap_is_found_again_after_a_stop_in_good_order(tmp_path: Path) -> None
     append(log, b"kept")
     crash(manager)
     os.truncate(log.segments[0].path, 0)
+    unseal(log.directory, [0])  # it had not been flushed
     for _ in range(2):
         manager = Broker(tmp_path).start()
         assert [each.losses.gap_offset for each in manager.all_logs()] == [0]
