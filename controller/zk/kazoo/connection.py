@@ -172,9 +172,15 @@ class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
 
     def _invoke(self, timeout_s: float, request: Any, xid: int | None = None) -> Any:
         """Send a request of the handshake for kazoo. A new session gets more time after each handshake timeout."""
-        if not isinstance(request, serialization.Connect) or request.session_id:
+        if not isinstance(request, serialization.Connect):
             return super()._invoke(timeout_s, request, xid)
         news: ServerNews = self.handler.news
+        if request.session_id:
+            try:
+                return super()._invoke(timeout_s, request, xid)
+            except ConnectionDropped:
+                news.refused(self.handler.server)
+                raise
         share_ms = self._session_timeout_ms / self._server_count
         limit_ms = Backoff(share_ms, self._session_timeout_ms).after(news.handshake_timeouts + 1)
         self.handler.limit_silence(limit_ms)

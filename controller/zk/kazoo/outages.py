@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections import Counter
 from typing import Any
 
 from kazoo.protocol.serialization import Connect
@@ -13,6 +14,8 @@ from odradek.timer.news import News, of_error
 logger = logging.getLogger("controller.zk.kazoo.outages")
 
 _HANDSHAKE = "handshake"
+_REFUSALS = 3
+"""A server that starts or stops may close fewer connections in a row."""
 # Lines of kazoo that stand here or in `handle.py` with an address or a session, or that say nothing new.
 _TOLD_BETTER = (
     "Connection dropped: %s",
@@ -32,12 +35,24 @@ class ServerNews:
         """When a server last responded. Lock-free: it is replaced as a whole."""
         self.handshake_timeouts = 0
         """Since a session was last opened. Lock-free: one connection at a time opens a session."""
+        self._refusals: Counter[str] = Counter()  # lock-free, for the same reason
 
     def failed(self, server: str, error: Exception) -> None:
         """Log that the server (`host:port`) cannot be reached, unless that is known already."""
+        del self._refusals[server]
         if self._news.is_new(server, of_error(error)):
             reason = getattr(error, "strerror", None) or error
             logger.warning("ZooKeeper at %s cannot be reached, retrying: %s", server, reason)
+
+    def refused(self, server: str) -> None:
+        """Count a connection that the server closed instead of resuming the session, and warn if that repeats."""
+        self._refusals[server] += 1
+        if self._refusals[server] >= _REFUSALS and self._news.is_new(server, _HANDSHAKE):
+            logger.warning(
+                "ZooKeeper at %s accepts connections, but does not resume the session. It has no quorum, or it has "
+                "lost data that this client has seen, as on an empty disk; in that case, restore it",
+                server,
+            )
 
     def heard(self) -> None:
         self.heard_ns = self._clock.monotonic_ns()
@@ -45,6 +60,7 @@ class ServerNews:
     def connected(self, server: str) -> None:
         """Note a connection to the server, and log it if the server was unreachable."""
         self.heard()
+        self._refusals.clear()
         if self._news.is_over(server):
             logger.info("ZooKeeper at %s is reachable again", server)
 

@@ -10,6 +10,7 @@ import pytest
 
 from odradek.controller.zk.kazoo.outages import KazooLog, ServerNews
 from odradek.controller.zk.kazoo.session import KazooSession
+from odradek.controller.zk.ops import Create
 from odradek.dev.ports import free_ports
 from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
 from odradek.timer.clock import ManualClock, SystemClock
@@ -59,6 +60,23 @@ def test_zookeeper_goes_and_comes_back(tmp_path: Path, caplog: pytest.LogCapture
             assert [
                 each.getMessage() for each in caplog.records if each.name == "kazoo.client" and each.levelno >= 30
             ] == []
+    finally:
+        session.close()
+        running.stop()
+
+
+def test_a_server_that_returns_empty_is_named(tmp_path, caplog):
+    (port,) = free_ports(1)
+    running = EmbeddedZooKeeper(tmp_path / "lost", port, tmp_path / "log")
+    session = KazooSession(f"127.0.0.1:{port}", session_timeout_ms=60_000)
+    try:
+        running.wait_until_ready(CLOCK)
+        session.start()
+        session.submit([Create(f"/{number}", b"") for number in range(20)])
+        running.stop()
+        running = EmbeddedZooKeeper(tmp_path / "empty", port, tmp_path / "log")
+        assert wait_until(lambda: "has lost data" in caplog.text, CLOCK, 30_000, 50)
+        assert caplog.records[-1].getMessage().startswith(f"ZooKeeper at 127.0.0.1:{port} accepts connections, but")
     finally:
         session.close()
         running.stop()
