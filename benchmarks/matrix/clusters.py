@@ -25,7 +25,7 @@ from odradek.log.directory.processes import process_directory
 from odradek.network.protocol.messages import alter_client_quotas as quotas
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
-from odradek.processes.count import usable_cores
+from odradek.platform.limits import usable_cores
 from odradek.timer.polling import wait_until
 from tests.reference.kafka import ReferenceUnavailableError, libraries
 from tests.support.certificates import Authority, of_listener, server_settings

@@ -16,12 +16,13 @@ from odradek.broker.security.listeners import ListenerSecurity
 from odradek.controller.config import ControllerConfig
 from odradek.controller.feature_levels import KAFKA4, TIERED_STORAGE
 from odradek.controller.zk.znodes.payloads import BrokerInfo, EndPoint
-from odradek.log.cleaner.threads import CleanerConfig
+from odradek.log.cleaner.threads import MIN_MAP_BYTES_PER_THREAD, CleanerConfig
 from odradek.log.config import BY_MACHINES, LogConfig
 from odradek.log.management.settings import LogManagerSettings
 from odradek.log.producers.state import ProducerStateConfig
 from odradek.network.server.config import ListenerConfig, SocketServerConfig
 from odradek.network.server.limits.connection_quotas import UNLIMITED
+from odradek.platform.limits import memory_limit
 
 
 def log_config(config: KafkaConfig) -> LogConfig:
@@ -56,9 +57,14 @@ def log_manager_settings(config: KafkaConfig) -> LogManagerSettings:
 
 
 def cleaner_config(config: KafkaConfig) -> CleanerConfig:
+    """The cleaner's settings. Unless it is set, the buffer takes at most a sixteenth of a container's memory."""
+    threads = max(1, config.get_int("log.cleaner.threads"))
+    buffer_size = config.get_int("log.cleaner.dedupe.buffer.size")
+    if not config.is_set("log.cleaner.dedupe.buffer.size") and (limit := memory_limit()):
+        buffer_size = min(buffer_size, max(limit // 16, threads * MIN_MAP_BYTES_PER_THREAD))
     return CleanerConfig(
-        threads=max(1, config.get_int("log.cleaner.threads")),
-        dedupe_buffer_size=config.get_int("log.cleaner.dedupe.buffer.size"),
+        threads=threads,
+        dedupe_buffer_size=buffer_size,
         io_buffer_size=config.get_int("log.cleaner.io.buffer.size"),
         io_buffer_load_factor=config.get_float("log.cleaner.io.buffer.load.factor"),
         max_io_bytes_per_second=config.get_float("log.cleaner.io.max.bytes.per.second"),

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from pathlib import Path
 
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.server.command_line import require_log_dirs
 from odradek.log.directory.processes import process_directories
+from odradek.platform.limits import usable_cores
 
 MAX_PROCESSES = 256
 
@@ -23,34 +22,6 @@ def parse_count(text: str) -> int:
     if not text.isdecimal() or not 1 <= int(text) <= MAX_PROCESSES:
         raise ValueError(f"{text!r} is neither auto nor a number from 1 to {MAX_PROCESSES}")
     return int(text)
-
-
-def usable_cores(root: Path = Path("/")) -> int:
-    """The whole cores that the CPU affinity and the cgroup's quota allow, and at least one."""
-    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-    return max(1, min([cores, *_quotas(root)]))
-
-
-def _quotas(root: Path) -> Iterator[int]:
-    """The quotas of this process's cgroup and its ancestors. A container sees its own cgroup at the mount's root."""
-    try:
-        lines = os.fsdecode((root / "proc/self/cgroup").read_bytes()).splitlines()
-    except OSError:
-        return
-    for line in lines:
-        _, controllers, path = line.split(":", 2)
-        if not controllers:
-            mount, files = root / "sys/fs/cgroup", ["cpu.max"]
-        elif "cpu" in controllers.split(","):
-            mount, files = root / "sys/fs/cgroup/cpu", ["cpu.cfs_quota_us", "cpu.cfs_period_us"]
-        else:
-            continue
-        own = Path(path.lstrip("/"))
-        for group in (own, *own.parents):
-            with suppress(OSError, ValueError):  # without a limit, version 2 has the quota "max", and version 1 has -1
-                quota, period = (int(word) for name in files for word in (mount / group / name).read_text().split())
-                if quota > 0:
-                    yield quota // period
 
 
 def numbers_on_disk(log_dirs: Iterable[str]) -> set[int]:

@@ -26,7 +26,8 @@ KEYS: dict[str, str] = {
     "log.cleaner.threads": "Number of log cleaner threads, which compact logs.",
     "log.cleaner.dedupe.buffer.size": "Total memory for key deduplication across all cleaner threads, in bytes. Each "
     "thread needs at least 1 MB. A pass maps one key for each 24 bytes. Keys that do not fit "
-    "go to a temporary file of at most 4 GiB and a tenth of the free space.",
+    "go to a temporary file of at most 4 GiB and a tenth of the free space. If this is not set, the buffer takes at "
+    "most a sixteenth of the memory limit of the broker's container or cgroup.",
     "log.cleaner.io.buffer.size": "Total memory for I/O buffers across all cleaner threads, in bytes.",
     "log.cleaner.io.buffer.load.factor": "Maximum load factor of the cleaner's deduplication buffer, from 0 to 1.",
     "log.cleaner.io.max.bytes.per.second": "Limit on the combined read and write rate of all cleaner threads, in "

@@ -17,7 +17,7 @@ from odradek.log.errors import InconsistentMetadataError
 from odradek.log.files.meta_properties import MetaProperties, write_meta_properties
 from odradek.log.tools.verify import Verifier, log_bytes
 from odradek.processes import settings
-from odradek.processes.count import parse_count, supervised_config, usable_cores
+from odradek.processes.count import parse_count, supervised_config
 from odradek.processes.roster import enrol
 from odradek.spark_jobs.connector.reading.segment_files import partition_directories
 
@@ -51,25 +51,6 @@ def second(tmp_path):
 def test_a_wrong_count_is_refused(text):
     with pytest.raises(ValueError, match="neither auto nor a number"):
         parse_count(text)
-
-
-@pytest.mark.parametrize(
-    ("cgroup", "files", "cores"),
-    [
-        ("0::/", {"cpu.max": "max 100000"}, 8),
-        ("0::/", {"cpu.max": "50000 100000"}, 1),
-        ("0::/", {"cpu.max": "1600000 100000"}, 8),
-        ("0::/a/b", {"a/b/cpu.max": "max 100000", "a/cpu.max": "350000 100000"}, 3),
-        ("2:cpu,cpuacct:/docker/x", {"cpu/cpu.cfs_quota_us": "200000", "cpu/cpu.cfs_period_us": "100000"}, 2),
-        ("2:cpu:/", {"cpu/cpu.cfs_quota_us": "-1", "cpu/cpu.cfs_period_us": "100000"}, 8),
-    ],
-)
-def test_auto_respects_the_affinity_and_the_quota(tmp_path, monkeypatch, cgroup, files, cores):
-    monkeypatch.setattr(os, "sched_getaffinity", lambda _: set(range(8)), raising=False)
-    for name, text in {"proc/self/cgroup": cgroup, **{f"sys/fs/cgroup/{k}": v for k, v in files.items()}}.items():
-        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
-        (tmp_path / name).write_text(f"{text}\n")
-    assert usable_cores(tmp_path) == cores
 
 
 def test_a_process_has_its_own_ports_and_directories():
