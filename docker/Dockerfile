@@ -51,7 +51,8 @@ RUN useradd --system --uid 10001 --home-dir /var/lib/odradek --create-home odrad
 RUN python3 -m compileall -q -j 0 -x '/(tests?|idlelib|tkinter|turtle[^/]*|lib2to3|pydoc_data|distutils|ensurepip|site-packages|config-[^/]*)(/|$)' \
         "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 ENV PATH=/opt/odradek/bin:$PATH PYTHONUNBUFFERED=1 ODRADEK_LOCAL_BROKER=/tmp/odradek/local-broker.json
-USER odradek
+# Kubernetes can check `runAsNonRoot` only for a number.
+USER 10001
 EXPOSE 9092
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=5s --timeout=10s --start-period=5m --retries=6 CMD ["/opt/odradek/docker/healthcheck.sh"]

@@ -62,9 +62,8 @@ def _suggests_zookeeper(name: str) -> bool:
 
     A misspelt or empty address must not turn the brokers of one cluster into separate clusters.
     """
-    return name.lower().removeprefix("kafka_").startswith(("zoo", "zk_", "zk.")) and not name.startswith(
-        ("ZOOKEEPER_SERVICE_", "ZOOKEEPER_PORT", "ZK_SERVICE_", "ZK_PORT")
-    )
+    is_a_port = name in ("ZOOKEEPER_PORT", "ZK_PORT")
+    return name.lower().removeprefix("kafka_").startswith(("zoo", "zk_", "zk.")) and not is_a_port
 
 
 def _node_id(plan: Plan) -> str:

@@ -87,7 +87,7 @@ _NOT_KEYS = frozenset({*BITNAMI, *SECRET_FILES, *NO_EFFECT, *_OF_THE_ENTRY_POINT
 _MIXED_CASE = dict.fromkeys(
     ("zookeeper.client.cnxn.socket", "zookeeper.clientcnxnsocket"), "zookeeper.clientCnxnSocket"
 )
-_SERVICE_LINK = re.compile(r"KAFKA_(.*_)?(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT_\d+_(TCP|UDP|SCTP)(_.+)?)")
+_SERVICE_LINK = re.compile(r".+_(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT_\d+_(TCP|UDP|SCTP)(_.+)?)")
 
 
 def key_of(variable: str) -> str:
@@ -106,7 +106,7 @@ def is_key(variable: str) -> bool:
 
 
 def is_service_link(variable: str, value: str) -> bool:
-    """Whether Kubernetes or a Docker link set the variable, for a service whose name begins with `kafka`."""
+    """Whether Kubernetes or a Docker link set the variable, for a service of any name."""
     if variable.endswith("_PORT") and value.startswith(("tcp://", "udp://", "sctp://")):
         return True
     return _SERVICE_LINK.fullmatch(variable) is not None

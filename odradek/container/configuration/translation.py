@@ -17,6 +17,8 @@ SINGLE_REPLICA = {
 NO_REBALANCE_DELAY = {"group.initial.rebalance.delay.ms": "0"}
 _IMAGE_DEFAULTS = {Image.BITNAMI: SINGLE_REPLICA, Image.WURSTMEISTER: SINGLE_REPLICA | NO_REBALANCE_DELAY}
 """What the server.properties inside those images sets differently from Kafka's defaults."""
+_ZOOKEEPER_WAIT_MS = 40_000
+"""ZooKeeper's container usually starts at the same time; Confluent's image waits this long for it."""
 
 _SECURITY_KEY = re.compile(
     r"(authorizer|delegation|listener|principal|sasl|security|ssl|zookeeper\.ssl)\..*|.*\.policy\.class\.name"
@@ -102,6 +104,6 @@ def apply_defaults(plan: Plan) -> None:
         if not seconds.isdecimal():
             raise RefusedError("KAFKA_CUB_ZK_TIMEOUT must be a number of seconds")
         plan.add_defaults({"zookeeper.connection.timeout.ms": f"{seconds}000"})
-    # ZooKeeper's container usually starts at the same time; Confluent's image waits this long for it.
-    if "zookeeper.session.timeout.ms" not in plan.settings:
-        plan.add_defaults({"zookeeper.connection.timeout.ms": "40000"})
+    session_ms = plan.settings.get("zookeeper.session.timeout.ms", "").strip()
+    if not (session_ms.isdecimal() and int(session_ms) > _ZOOKEEPER_WAIT_MS):  # a broker waits for one session anyway
+        plan.add_defaults({"zookeeper.connection.timeout.ms": str(_ZOOKEEPER_WAIT_MS)})

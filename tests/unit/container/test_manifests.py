@@ -38,6 +38,14 @@ def test_the_executors_template_is_a_pod_and_names_fit() -> None:
     assert settings["spark.kubernetes.executor.podTemplateContainerName"] == template["spec"]["containers"][0]["name"]
 
 
+@pytest.mark.parametrize("name", ["Dockerfile", "Dockerfile.spark"])
+def test_an_image_can_run_as_non_root(name):
+    file = ROOT / "docker" / name
+    *_, user = (line.split()[1] for line in file.read_text().splitlines() if line.startswith("USER "))
+    assert user.isdecimal()
+    assert int(user) > 0
+
+
 def test_a_manifest_that_is_wrong_is_noticed() -> None:
     (job,) = (each for each in manifests() if each["kind"] == "Job")
     job["spec"]["template"]["spec"]["restartPolicie"] = "Never"

@@ -62,7 +62,8 @@ def test_the_repositorys_compose_file_is_taken_literally(container):
     volume = container.mount("/var/lib/odradek/data")
     plan = container.plan(**service["environment"])
     expected = {key_of(name): value for name, value in service["environment"].items() if name.startswith("KAFKA_")}
-    assert (plan.settings, plan.notes) == (expected | {"log.dirs": str(volume)}, [])
+    added = {"log.dirs": str(volume), "zookeeper.connection.timeout.ms": "40000"}
+    assert (plan.settings, plan.notes) == (expected | added, [])
 
 
 @pytest.mark.parametrize(
@@ -110,6 +111,11 @@ def test_service_links_are_dropped(container):
         "KAFKA_ODRADEK_HTTP_PORT": "tcp://10.0.0.2:80",
         "KAFKA_JMX_PORT": "tcp://10.0.0.3:5555",
         "ZOOKEEPER_SERVICE_HOST": "10.0.0.4",
+        "ZOOM_BRIDGE_PORT_80_TCP_PROTO": "tcp",
+        "ZOOM_BRIDGE_SERVICE_PORT_HTTP": "80",
+        "ZK_CS_PORT": "tcp://10.0.0.5:2181",
+        "ZK_CS_PORT_2181_TCP_PORT": "2181",
+        "ZK_CS_SERVICE_HOST": "10.0.0.5",
     }
     with_links, without = container.plan(**links), container.plan()
     assert (with_links.settings, with_links.notes) == (without.settings, without.notes)
@@ -260,6 +266,12 @@ def test_log_levels(container):
         "kafka.log.LogCleaner": "OFF",
         "kafka.authorizer.logger": "DEBUG",
     }
+
+
+@pytest.mark.parametrize(("session_ms", "wait_ms"), [(None, "40000"), ("6000", "40000"), ("90000", None)])
+def test_a_short_session_does_not_shorten_the_wait_for_zookeeper(container, session_ms, wait_ms):
+    given = {"KAFKA_ZOOKEEPER_SESSION_TIMEOUT_MS": session_ms} if session_ms else {}
+    assert container.plan(**ZOOKEEPER, **given).settings.get("zookeeper.connection.timeout.ms") == wait_ms
 
 
 def test_jvm_variables_are_noted_and_their_system_properties_kept(container):
