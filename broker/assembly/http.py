@@ -9,10 +9,13 @@ from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys.definition import ConfigError, UnavailableError
 from odradek.broker.monitoring.http.exposition import Exposition
-from odradek.broker.monitoring.http.health import Check, Health
+from odradek.broker.monitoring.http.health import OUTSIDE_ISRS, Check, Health
 from odradek.broker.monitoring.http.inherited import inherited_listener
 from odradek.broker.monitoring.http.messages import Handler
 from odradek.broker.monitoring.metrics import MetricsRegistry
+from odradek.broker.replication.health.rejoining import Rejoining
+from odradek.broker.requests.context import BrokerContext
+from odradek.timer.scheduler import Scheduler
 from odradek.timer.worker import OnError, Workers
 
 if TYPE_CHECKING:
@@ -59,6 +62,15 @@ def start_http(
         kind = ConfigError if isinstance(error, PermissionError) else UnavailableError
         raise kind(f"odradek.http.port: cannot listen on {host}:{port}: {error}") from None
     return server
+
+
+def await_rejoining(context: BrokerContext, scheduler: Scheduler, health: Health) -> None:
+    """Have `/health/ready` wait until the broker's replicas are in their ISRs. Call it before the broker runs."""
+    if context.config["odradek.http.port"] is not None:
+        rejoining = Rejoining(context.replica_manager.partitions, context.metadata_cache, scheduler, context.clock)
+        health.catching_up = lambda: rejoining.problem
+        health.add_warning(OUTSIDE_ISRS, lambda: rejoining.warning)
+        rejoining.review()
 
 
 def zookeeper_check(session: KazooSession) -> Check:

@@ -32,7 +32,14 @@ from odradek.broker.assembly.cluster import (
 from odradek.broker.assembly.coordinators.group_lag import GroupLagSampler
 from odradek.broker.assembly.coordinators.start import start_coordinators, start_shares
 from odradek.broker.assembly.disks import keep_reserves, report_space, watch_disks
-from odradek.broker.assembly.http import log_dirs_check, metadata_check, start_http, workers_check, zookeeper_check
+from odradek.broker.assembly.http import (
+    await_rejoining,
+    log_dirs_check,
+    metadata_check,
+    start_http,
+    workers_check,
+    zookeeper_check,
+)
 from odradek.broker.assembly.purgatories import start_parking
 from odradek.broker.assembly.security import make_tokens, secure_listeners, start_authorization
 from odradek.broker.assembly.settings import broker_info, controller_config, socket_server_config
@@ -212,6 +219,7 @@ class BrokerServer:
         watch_disks(context, scheduler, self.socket_server, self.health)
         keep_reserves(context, scheduler, self.health)
         watch_isolation(context, self.session, self.socket_server, self.health, started)
+        await_rejoining(context, scheduler, self.health)
         self.socket_server.start()
         started.add("membership", self._departure.start_timer)
         started.add("audit log", context.audit.close)

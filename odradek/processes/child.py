@@ -15,7 +15,7 @@ from typing import Any
 
 from odradek.broker.assembly.cluster import hand_over_leadership
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.monitoring.http.health import Check, Health
+from odradek.broker.monitoring.http.health import OUTSIDE_ISRS, Health
 from odradek.broker.server.broker_server import BrokerServer, BrokerState
 from odradek.broker.server.process import run_server
 from odradek.controller.zk.kazoo.session import KazooSession
@@ -35,12 +35,15 @@ _OTHERS_MS = 30_000
 class _MachineHealth(Health):
     """The health checks of the first process, whose port stands for the machine."""
 
-    def __init__(self, liveness: Check, others: Check) -> None:
-        super().__init__(liveness)
-        self._others = others
+    def __init__(self, reply: Callable[[], Reply]) -> None:
+        super().__init__(lambda: reply().stuck)
+        self._reply = reply
 
     def problems(self) -> dict[str, str | None]:
-        return {**super().problems(), "other processes": self._others()}
+        return {**super().problems(), "other processes": self._reply().problem}
+
+    def _waits(self) -> dict[str, str | None]:
+        return {**super()._waits(), f"other processes' {OUTSIDE_ISRS}": self._reply().catching_up}
 
 
 class SupervisedServer(BrokerServer):
@@ -63,7 +66,7 @@ class SupervisedServer(BrokerServer):
         self._reply = Reply(Phase.STARTING, "starting", {}, is_handing_over=False)
         self._reporter = Worker("supervisor-reports", self._report, self.clock)
         if order.number == 0:
-            self.health = _MachineHealth(lambda: self._reply.stuck, lambda: self._reply.problem)
+            self.health = _MachineHealth(lambda: self._reply)
 
     def startup(self) -> None:
         self._reporter.start()  # runs until the process exits
@@ -81,6 +84,7 @@ class SupervisedServer(BrokerServer):
             serves_http,
             self._served(),
             self._succession.life,
+            None if self.health.catching_up is None else self.health.catching_up(),
         )
         try:
             self._supervisor.send(report)

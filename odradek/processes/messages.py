@@ -46,6 +46,8 @@ class Report:
     serves_http: bool = False
     listeners: tuple[ServedListener, ...] = ()
     life: Life | None = None
+    catching_up: str | None = None
+    """Which replicas it still waits for after its start."""
 
 
 @dataclass(frozen=True)
@@ -62,3 +64,5 @@ class Reply:
     """Why the machine is not live."""
     listeners: tuple[ServedListener, ...] = ()
     """Those of all processes that are serving."""
+    catching_up: str | None = None
+    """Which replicas the other processes still wait for."""

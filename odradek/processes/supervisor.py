@@ -197,17 +197,16 @@ class Supervisor:
             run.channel.close()  # the process is exiting
 
     def _reply(self, to: _Slot) -> Reply:
-        problems = [
-            f"{each.name}: {each.report.problem}" for each in self._slots if each is not to and each.report.problem
-        ]
+        others = {each.name: each.report for each in self._slots if each is not to}
         stopping = {each.broker_id: each.report for each in self._slots if self._must_stop()}
         return Reply(
             to.report.phase,
-            "; ".join(problems) or None,
+            "; ".join(f"{name}: {each.problem}" for name, each in others.items() if each.problem) or None,
             {broker: report.broker_epoch for broker, report in stopping.items()},
             any(report.broker_epoch >= 0 and report.phase < Phase.HANDED_OVER for report in stopping.values()),
             self._stuck(),
             tuple(listener for each in self._slots for listener in each.report.listeners),
+            "; ".join(f"{name}: {each.catching_up}" for name, each in others.items() if each.catching_up) or None,
         )
 
     def _stuck(self) -> str | None:

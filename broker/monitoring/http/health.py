@@ -1,7 +1,8 @@
 """Whether the broker lives and whether it is ready, for orchestrators: `/health/live` and `/health/ready`.
 
 Live: no thread is stuck. Ready: every check that start-up has announced passes; until all are announced it is not.
-A warning is reported with the readiness and does not change it.
+A warning is reported with the readiness and does not change it. A broker that is catching up serves clients, so only
+`/health/ready` waits for that, and `problems` leaves it out.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from odradek.broker.monitoring.http.messages import HttpRequest, HttpResponse, j
 Check = Callable[[], str | None]
 
 CHECKS = ("broker state", "ZooKeeper", "registration", "metadata", "log directories", "background threads")
+OUTSIDE_ISRS = "replicas outside their ISRs"
 
 
 class Health:
@@ -25,6 +27,8 @@ class Health:
         self._liveness = liveness
         self._checks: dict[str, Check] = {}
         self._warnings: dict[str, Check] = {}
+        self.catching_up: Check | None = None
+        """Which replicas a broker still waits for after its start."""
 
     def add(self, name: str, check: Check) -> None:
         """Announce one of `names`; it is called from the HTTP thread and must not block. Raises `ValueError`."""
@@ -40,6 +44,9 @@ class Health:
         """What is wrong, by check; None where all is well."""
         return {name: self._problem(name) for name in self._names}
 
+    def _waits(self) -> dict[str, str | None]:
+        return {} if self.catching_up is None else {OUTSIDE_ISRS: self.catching_up()}
+
     async def live(self, _request: HttpRequest) -> HttpResponse:
         problem = self._liveness()
         if problem is not None:
@@ -47,7 +54,7 @@ class Health:
         return json_response(HTTPStatus.OK, {"status": "live"})
 
     async def ready(self, _request: HttpRequest) -> HttpResponse:
-        problems = self.problems()
+        problems = self.problems() | self._waits()
         is_ready = not any(problems.values())
         warnings = {name: problem for name, check in self._warnings.items() if (problem := check())}
         return json_response(

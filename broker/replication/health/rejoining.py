@@ -1,0 +1,93 @@
+"""Finds out when the replicas that a broker had at its start are back in their ISRs, for `/health/ready`.
+
+A rollout stops the next broker as soon as this one is ready, which would otherwise leave too few in-sync copies.
+
+| A replica outside its ISR | counts as |
+|---|---|
+| of a partition without a leader | nothing, so that the brokers of a whole cluster can start in any order |
+| that a reassignment is adding | nothing |
+| that stays out on purpose | a warning, since waiting would not help |
+| any other | a reason to wait |
+
+The broker waits only once. A replica that leaves its ISR later does not make it unready.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import Final
+
+from odradek.broker.cluster.metadata_cache import MetadataCache, MetadataSnapshot
+from odradek.broker.replication.availability import has_room
+from odradek.broker.replication.partitions import Partitions
+from odradek.broker.replication.replica.state import Role, resigns
+from odradek.log.topic_partition import TopicPartition
+from odradek.timer.clock import Clock
+from odradek.timer.scheduler import Scheduler
+
+_REVIEW_MS: Final = 200
+_NAMED: Final = 3
+_CATCHING_UP: Final = "catching up"
+_UNTOLD: Final = "waiting for the controller"
+
+
+class Rejoining:
+    """Reviews the replicas until none is left outside its ISR. Any thread may read the attributes without a lock."""
+
+    def __init__(self, partitions: Partitions, cache: MetadataCache, scheduler: Scheduler, clock: Clock) -> None:
+        self.problem: str | None = "the controller has not described all partitions yet"
+        """Why the broker has to wait. Once it is None, it stays so."""
+        self.warning: str | None = None
+        """The replicas that have stayed outside their ISRs since the start, and for which the broker does not wait."""
+        self._partitions = partitions
+        self._cache = cache
+        self._scheduler = scheduler
+        self._clock = clock
+        self._left: list[TopicPartition] | None = None
+
+    def review(self) -> None:
+        """Update `problem` and `warning`, and have that repeated while a replica is left."""
+        if self._left is None and self._cache.is_complete:
+            topics = self._cache.snapshot.topics
+            self._left = [TopicPartition(name, number) for name in topics for number in topics[name]]
+        if self._left is not None:
+            snapshot = self._cache.snapshot
+            reasons = {tp: reason for tp in self._left if (reason := self._why_outside(tp, snapshot))}
+            awaited = {tp: why for tp, why in reasons.items() if self.problem and why in (_CATCHING_UP, _UNTOLD)}
+            self.warning = _summary({tp: why for tp, why in reasons.items() if tp not in awaited})
+            self._left, self.problem = list(reasons), _summary(awaited)
+        if self._left != []:
+            self._scheduler.schedule_once("rejoining replicas", self.review, _REVIEW_MS)
+
+    def _why_outside(self, tp: TopicPartition, snapshot: MetadataSnapshot) -> str | None:
+        """Why this broker's replica is not in sync. None if it is, or if it does not count."""
+        own, told = self._cache.broker_id, snapshot.partition(*tp)
+        if told is None or own not in told.replicas or told.leader not in snapshot.brokers:
+            return None
+        if (partition := self._partitions.get(tp)) is None:
+            return _UNTOLD
+        state, log = partition.replica.state, partition.log
+        if state.history.stays_out:
+            return f"with a log that is {state.history.name.lower()}"
+        if log is None or state.role is Role.NONE or resigns(state):
+            return _UNTOLD
+        if own in told.isr or partition.is_adding_local_replica:
+            return None
+        if not has_room(log):
+            return "on a full disk"
+        now_ms, directories = self._clock.monotonic_ms(), self._partitions.availability.disks.directories
+        if any(each.sync_history.speed(now_ms).is_slow for each in directories):  # leaders hear of the slowest
+            return "on a slow disk"
+        return _CATCHING_UP
+
+
+def _summary(reasons: dict[TopicPartition, str]) -> str | None:
+    """For example `4 catching up (a-0, a-1, a-2, ...); 1 on a full disk (b-0)`."""
+    groups: defaultdict[str, list[str]] = defaultdict(list)
+    for tp, reason in reasons.items():
+        groups[reason].append(str(tp))
+    parts = (
+        f"{len(names)} {reason} ({', '.join(names[:_NAMED])}{', ...' if names[_NAMED:] else ''})"
+        for reason, names in groups.items()
+    )
+    return "; ".join(parts) or None
