@@ -101,7 +101,8 @@ def make_console(parts: Parts) -> Console:
             **({} if (faults := parts.active_faults()) is None else {"faults": faults}),
         }
 
-    budget, producer = Budget(), RecordProducer(context.clock, context.chance, registry)
+    budget = Budget()
+    producer = RecordProducer(context.clock, context.chance, budget, registry)
     originals = Originals(context.clock, budget, producer)
     browser = RecordBrowser(context.clock, schemas, budget, registry.refusals if registry and has_authorizer else None)
     posts: dict[str, Reader] = {"records": browser.browse, "export-records": originals.export}

@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 __all__ = ["Cluster", "ClusterError", "Fault", "Record", "SchemaRegistry"]
 
 
+_PARTITIONERS = ("java", "librdkafka")
 _PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 _ON_TEMPORARY_DATA: Mapping[str, object] = {"odradek.default.retention.enable": False}
 """Tests often write records with fixed timestamps, which are soon older than the default retention time."""
@@ -65,6 +66,7 @@ class Cluster:
         schema_registry: bool = False,
         tiered_storage: bool = False,
         cluster_file: str | os.PathLike[str] | Iterable[str | os.PathLike[str]] = (),
+        partitioner: str = "java",
     ) -> None:
         """``config``: broker settings; Python booleans are accepted. For an unknown key, `start` warns with
         `odradek.errors.ClusterConfigWarning`.
@@ -87,12 +89,18 @@ class Cluster:
 
         ``cluster_file``: one or several files of `odradek apply`, which are applied at the start and after each
         `reset`. Replicas and the minimum ISR are capped at ``brokers``, and missing passwords are invented.
+
+        ``partitioner``: whose hash `produce` uses for keys: "java", as kafka-python and aiokafka do, or "librdkafka",
+        as confluent-kafka does.
         """
         if brokers < 1:
             raise ValueError(f"brokers must be at least 1, not {brokers}")
         if security not in _PROTOCOLS:
             raise ValueError(f"security must be one of {', '.join(_PROTOCOLS)}, not {security!r}")
+        if partitioner not in _PARTITIONERS:
+            raise ValueError(f"partitioner must be one of {', '.join(_PARTITIONERS)}, not {partitioner!r}")
         self.brokers = brokers
+        self._partitioner = partitioner
         self._arguments = [f"--brokers={brokers}", f"--port={port}", f"--log-level={log_level}"]
         settings = {**(_ON_TEMPORARY_DATA if data_dir is None else {}), **(config or {})}
         self._arguments += [f"--override={key}={_text(value)}" for key, value in settings.items()]
@@ -286,8 +294,8 @@ class Cluster:
     def produce(
         self,
         topic: str,
-        *values: bytes | str | None,
-        key: bytes | str | None = None,
+        *values: bytes | str | dict[str, Any] | None,
+        key: bytes | str | dict[str, Any] | None = None,
         headers: Mapping[str, bytes | str | None] | Iterable[tuple[str, bytes | str | None]] = (),
         partition: int | None = None,
         timestamp: int | datetime | None = None,
@@ -295,15 +303,16 @@ class Cluster:
     ) -> list[Record]:
         """Store one record for each value with acks=all, and return them with their offsets and timestamps.
 
-        Text is encoded as UTF-8. All go to one partition: ``partition``, else the Java client's choice for ``key``,
-        else 0. A missing topic is created, as for any producer. ``timestamp`` is a `datetime` or milliseconds since
-        the epoch (default: now). After ``timeout`` seconds, it raises `odradek.errors.ClusterTimeoutError`.
+        Text is encoded as UTF-8, and a dict as by `json.dumps`. All go to one partition: ``partition``, else that of
+        ``key`` by the cluster's ``partitioner``, else 0. A missing topic is created, as for any producer.
+        ``timestamp`` is a `datetime` or milliseconds since the epoch (default: now). After ``timeout`` seconds, it
+        raises `odradek.errors.ClusterTimeoutError`.
         """
         if not values:
             raise TypeError("produce needs at least one value")
         pairs = list(headers.items() if isinstance(headers, Mapping) else headers)
         with suggesting("kafka.aio.produce"):
-            return self._exchange(topic, timeout).produce(values, key, pairs, partition, timestamp)
+            return self._exchange(topic, timeout).produce(values, key, pairs, partition, timestamp, self._partitioner)
 
     def consume(self, topic: str, count: int | None = None, *, timeout: float = 30) -> list[Record]:
         """Wait for the first ``count`` records of a topic, or without ``count`` return all that it holds now.

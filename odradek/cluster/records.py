@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import heapq
 import itertools
+import json
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from typing import TypeVar
@@ -13,7 +14,7 @@ from odradek.client.batches import visible_records
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.fetcher import Fetcher, FetchError, FetchSettings
-from odradek.client.java_hash import partition_of_key
+from odradek.client.key_placement import PARTITIONERS
 from odradek.client.offsets import EARLIEST, LATEST, find_offsets
 from odradek.client.outgoing import Batch
 from odradek.client.producer import ProduceError, Producer, ProducerSettings
@@ -85,6 +86,7 @@ class Exchange(TimedCall):
         headers: Sequence[tuple[str, object]],
         partition: int | None,
         timestamp: object,
+        partitioner: str,
     ) -> list[Record]:
         """Store the values in one partition, in order and once each."""
         encoded_key = _encoded(key, "the key")
@@ -108,7 +110,7 @@ class Exchange(TimedCall):
             return f"the brokers acknowledged {len(offsets)} of {counted(len(records), 'record')}"
 
         with self._client:
-            number = self._retried(lambda: self._partition(encoded_key, partition), progress)
+            number = self._retried(lambda: self._partition(encoded_key, partition, partitioner), progress)
             self._retried(producer.try_idempotence, progress)
             producer.settings = producer.settings._replace(delivery_timeout_ms=self._left_ms())
             try:
@@ -138,10 +140,10 @@ class Exchange(TimedCall):
                 self._retried(reading.catch_up, progress)
         return reading.records(self._order)
 
-    def _partition(self, key: bytes | None, partition: int | None) -> int:
+    def _partition(self, key: bytes | None, partition: int | None, partitioner: str) -> int:
         count = partition_count(self._client, self._clock, self._topic, self._left_ms())
         if partition is None:
-            return 0 if key is None else partition_of_key(key, count)
+            return 0 if key is None else PARTITIONERS[partitioner](key, count)
         if not 0 <= partition < count:
             raise ClusterError(f"topic {self._topic} has no partition {partition}: its numbers are 0 to {count - 1}")
         return partition
@@ -260,9 +262,11 @@ def _encoded(value: object, subject: str) -> bytes | None:
         return value.encode()
     if isinstance(value, bytes | bytearray | memoryview):
         return bytes(value)
+    if isinstance(value, dict):
+        return json.dumps(value, allow_nan=False).encode()
     if value is None:
         return None
-    raise TypeError(f"{subject} must be bytes, str or None, not {type(value).__name__}")
+    raise TypeError(f"{subject} must be bytes, str, dict or None, not {type(value).__name__}")
 
 
 def _milliseconds(timestamp: object) -> int:

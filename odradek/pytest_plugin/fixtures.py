@@ -127,7 +127,9 @@ def _broker_config(config: pytest.Config, settings: Settings) -> dict[str, str]:
 
 
 def _cluster_options(config: pytest.Config, settings: Settings) -> dict[str, Any]:
-    options = {name: option(config, f"kafka_{name}") for name in ("zookeeper", "log_level", "containers")}
+    options = {
+        name: option(config, f"kafka_{name}") for name in ("zookeeper", "log_level", "containers", "partitioner")
+    }
     files = settings.cluster_file
     if files is None:
         files = config.getoption("kafka_cluster_file") or config.getini("kafka_cluster_file")

@@ -19,6 +19,7 @@ _OPTIONS = {
     "kafka_data_dir": ("", "directory for the data of the session's clusters (default: a temporary directory)"),
     "kafka_log_level": ("INFO", "log level of the brokers: DEBUG, INFO, WARNING or ERROR"),
     "kafka_containers": ("", "let containers reach the fixtures' clusters: docker, or an IPv4 address of this machine"),
+    "kafka_partitioner": ("java", "whose hash `kafka.produce` uses for keys: java, or librdkafka for confluent-kafka"),
     "kafka_workers": ("shared", "whether pytest-xdist's workers share the `kafka` clusters: shared or separate"),
 }
 _CLUSTER_FILE = "a file of `odradek apply` that sets up the fixtures' clusters, relative to the root directory"

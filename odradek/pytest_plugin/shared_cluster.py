@@ -36,6 +36,7 @@ class SharedCluster(Cluster):
         schema_registry: bool = False,
         tiered_storage: bool = False,
         cluster_file: Iterable[str] = (),
+        partitioner: str = "java",
     ) -> None:
         super().__init__(
             brokers,
@@ -48,6 +49,7 @@ class SharedCluster(Cluster):
             schema_registry=schema_registry,
             tiered_storage=tiered_storage,
             cluster_file=cluster_file,
+            partitioner=partitioner,
         )
         self._note = directory / f"{name}.json"
         self._lock_file = directory / f"{name}.lock"

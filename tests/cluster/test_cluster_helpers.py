@@ -43,6 +43,22 @@ def odradek(cluster, *arguments):
     return done.out
 
 
+def test_a_dict_is_stored_as_json(cluster):
+    (stored,) = cluster.produce("dicts", {"id": 7, "items": ["é", None]}, key={"id": 7})
+    assert (stored.key, stored.value) == (b'{"id": 7}', b'{"id": 7, "items": ["\\u00e9", null]}')
+
+
+def test_keys_can_be_placed_as_confluent_kafka_places_them():
+    with Cluster(partitioner="librdkafka") as cluster:
+        cluster.create_topic("t", 6)
+        producer = Producer(cluster.client_config)
+        for number in range(30):
+            cluster.produce("t", "ours", key=f"k{number}")
+            producer.produce("t", "theirs", f"k{number}")
+        assert producer.flush(30) == 0
+        assert len({(each.key, each.partition) for each in cluster.consume("t", 60)}) == 30
+
+
 def test_records_agree_with_a_real_client(cluster):
     cluster.create_topic("t", 5)
     (stored,) = cluster.produce("t", "é", key="k", headers=[("h", "1"), ("h", None)])
@@ -106,7 +122,7 @@ def test_errors_say_what_is_wrong(cluster):
         cluster.produce("t", bytes(2_000_000))
     with pytest.raises(ClusterError, match="INVALID_TOPIC"):
         cluster.produce("no spaces", "a")
-    with pytest.raises(TypeError, match="a value must be bytes, str or None, not list"):
+    with pytest.raises(TypeError, match="a value must be bytes, str, dict or None, not list"):
         cluster.produce("t", "a", ["b"])
     assert cluster.consume("t") == []
 

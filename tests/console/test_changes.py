@@ -13,6 +13,7 @@ from kafka.partitioner.default import murmur2
 from playwright.sync_api import Browser, Locator, Page, expect
 
 from odradek.broker.console.api.produce import MAX_RECORD_BYTES
+from odradek.client.key_placement import split_warning
 from odradek.log.records.record import Record
 from tests.console.content import HARM
 from tests.console.running import console_of
@@ -224,7 +225,9 @@ class TestProduce:
             dialog.get_by_role("button", name="Remove header").nth(1).click()
             dialog.get_by_role("button", name="Produce").click()
             expect(dialog).to_have_count(0)
-            expect(page.locator("#said")).to_have_text(f"Produced to partition {partition} at offset {offset}.")
+            doubt = split_warning("orders", "Java's or librdkafka's")  # the topic's keys were placed by hand
+            said = f"Produced to partition {partition} at offset {offset}. Note: {doubt}."
+            expect(page.locator("#said")).to_have_text(said)
             (record,) = stored(cluster, "orders", partition)[offset:]
             assert (record.key, record.value) == (key.encode(), f"{HARM}\nsecond line".encode())
             assert record.headers == (("trace", b"one"), ("trace", b""))

@@ -222,7 +222,8 @@ def keyed(cluster, partitions, partitioner):
 @pytest.mark.parametrize(
     ("partitions", "writer", "options", "advice"),
     [
-        (1, "consistent_random", [], "; add --partitioner librdkafka"),
+        (1, "consistent_random", [], "follow librdkafka's hash, so the new ones"),
+        (1, "consistent_random", ["--partitioner=java"], "; add --partitioner librdkafka"),
         (1, "consistent_random", ["--partitioner=librdkafka"], None),
         (1, "murmur2_random", [], None),
         (1, "murmur2_random", ["--partitioner=librdkafka"], "; add --partitioner java"),

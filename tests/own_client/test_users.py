@@ -5,6 +5,7 @@ import io
 from odradek.broker.console.api.produce import RecordProducer
 from odradek.broker.console.question import Question
 from odradek.broker.console.reading import offsets
+from odradek.broker.console.records.budget import Budget
 from odradek.broker.console.records.responses import responses
 from odradek.cli.records.bench_loads import ProduceLoad
 from odradek.cli.records.consuming.ranges import Range
@@ -68,7 +69,10 @@ def test_the_console_stores_a_record_once_when_the_response_is_lost(client, topi
     topic.write(b"a")
     lose_responses(monkeypatch, ProduceResponse, lambda number: number == 1)
     question = Question({"topic": topic.name, "partition": 0, "value": "b"})
-    assert RecordProducer(client.clock, SeededChance(0)).produce(client, question) == {"partition": 0, "offset": 1}
+    assert RecordProducer(client.clock, SeededChance(0), Budget()).produce(client, question) == {
+        "partition": 0,
+        "offset": 1,
+    }
     assert topic.values() == [b"a", b"b"]
 
 

@@ -62,7 +62,8 @@ class Originals:
     def resend(self, client: ClusterClient, question: Question) -> Any:
         """Produce a record's key, value and headers again. Its codec is kept, so that it still fits the size limit."""
         source = TopicPartition(_source(client, question).name, question.number("partition", high=2**31 - 1))
-        target = question.text("to_topic"), question.number("to_partition", -1, low=-1, high=2**31 - 1)
+        name, wanted = question.text("to_topic"), question.number("to_partition", -1, low=-1, high=2**31 - 1)
+        target = name, self._producer.finding(client, question, name) if wanted < 0 else wanted
         with self._budget.page():
             ((record, codec),) = _read(client, source, {question.number("offset")})
             return self._producer.send(client, question, *target, record.key, record.value, record.headers, codec)

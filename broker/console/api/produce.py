@@ -1,7 +1,8 @@
 """Producing one record as the console's user, where `odradek.console.write` is true.
 
-A page first takes a ticket: a producer id, and a partition for a record without a key. Each attempt to send the record
-carries that ticket, so the partition's leader recognizes a repetition, also after this broker has restarted.
+A page first takes a ticket: a producer id, a partition for a record without a key, and the hash that the topic's keys
+follow. Each attempt to send the record carries that ticket, so it reaches the same partition, whose leader recognizes a
+repetition, even after this broker has restarted.
 """
 
 from __future__ import annotations
@@ -12,9 +13,10 @@ from typing import TYPE_CHECKING, Any
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.topics import refuse_internal, visible_topic
 from odradek.broker.console.question import Question, cluster_refused, outcome_unknown, refused
+from odradek.broker.console.records.batch_records import Unreadable, entries_from
 from odradek.broker.console.words import told
 from odradek.broker.monitoring.http.server import MAX_BODY_BYTES
-from odradek.client.java_hash import partition_of_key
+from odradek.client.key_placement import PARTITIONERS, Finding, KeySample
 from odradek.client.outgoing import Batch
 from odradek.client.producer import ProduceError, Producer, ProducerSettings
 from odradek.log.records.compression.codecs import Codec
@@ -23,9 +25,11 @@ from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
     from odradek.broker.console.api.schemas import Schemas
+    from odradek.broker.console.records.budget import Budget
+    from odradek.client import batches
     from odradek.log.records.record import Header
     from odradek.network.client.cluster_client import ClusterClient
     from odradek.network.client.cluster_metadata import TopicMetadata
@@ -58,18 +62,29 @@ class _TicketProducer(Producer):
 class RecordProducer:
     """Handles `POST produce-ticket` and `POST produce-record`."""
 
-    def __init__(self, clock: Clock, chance: Chance, schemas: Schemas | None = None) -> None:
+    def __init__(self, clock: Clock, chance: Chance, budget: Budget, schemas: Schemas | None = None) -> None:
         self._clock = clock
         self._chance = chance
+        self._budget = budget
         self._schemas = schemas
 
     def ticket(self, client: ClusterClient, question: Question) -> Any:
-        """Return a new producer id, and a spare partition of the topic.
+        """Return a new producer id, a spare partition of the topic, and with `by_key` the `Finding` about its hash.
 
         The producer id is null if the cluster gives out none.
         """
         _, topic = visible_topic(client, question.text("topic"))
-        return {"producer_id": _TicketProducer(client, self._clock, _SETTINGS).new_id(), "spare": self._spare(topic)}
+        ticket = {"producer_id": _TicketProducer(client, self._clock, _SETTINGS).new_id(), "spare": self._spare(topic)}
+        is_hashed = question.number("by_key", 0, high=1)
+        return ticket | ({"hash": self.finding(client, question, topic.name).value} if is_hashed else {})
+
+    def finding(self, client: ClusterClient, question: Question, name: str) -> Finding:
+        """The hash of a topic: as the question's ticket has it, or else as its recent keys show."""
+        if not question.is_null("hash"):
+            return Finding(question.one_of("hash", tuple(Finding)))
+        _, topic = visible_topic(client, name)
+        with self._budget.page():
+            return KeySample.of(client, name, len(topic.partitions), _keys).finding
 
     def produce(self, client: ClusterClient, question: Question) -> Any:
         """Send a record with acks=all and return its partition and offset. A missing key or value is null."""
@@ -81,31 +96,38 @@ class RecordProducer:
             text = f"The record has {size:,} bytes; the console produces at most {MAX_RECORD_BYTES:,}."
             raise Problem(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "size", text)
         wanted = question.number("partition", -1, low=-1, high=2**31 - 1)
-        return self.send(client, question, question.text("topic"), wanted, key, value, headers)
+        name = question.text("topic")
+        finding = self.finding(client, question, name) if wanted < 0 and key is not None else Finding.JAVA
+        return self.send(client, question, name, finding if wanted < 0 else wanted, key, value, headers)
 
     def send(
         self,
         client: ClusterClient,
         question: Question,
         name: str,
-        wanted: int,
+        wanted: int | Finding,
         key: bytes | None,
         value: bytes | None,
         headers: Sequence[Header],
         codec: int = Codec.NONE,
-    ) -> dict[str, int]:
-        """Send a record with the question's ticket, to the wanted partition, or for -1 to the Java client's choice."""
+    ) -> dict[str, int | str]:
+        """Send a record with the question's ticket, to the wanted partition, or to its key's by the topic's hash."""
         refuse_internal(name, "produce to")
         _, topic = visible_topic(client, name)
-        partition = wanted
-        if wanted < 0 and key is not None:
-            partition = partition_of_key(key, len(topic.partitions))
-        elif wanted < 0:
+        notes: dict[str, str] = {}
+        if not isinstance(wanted, Finding):
+            partition = wanted
+        elif key is None:
             partition = question.number("spare", self._spare(topic))
+        else:
+            partition = _partition_of(key, wanted, len(topic.partitions))
+            if wanted in (Finding.LIBRDKAFKA, Finding.OTHER):
+                notes["note"] = f"Note: {wanted.remark(name)}."
         if partition not in topic.partitions:
             raise Problem(HTTPStatus.NOT_FOUND, "partition", f"{topic.name} has no partition {partition}.")
         batch = Batch.of([(self._clock.wall_ms(), key, value, headers)], codec)
-        return {"partition": partition, "offset": _send(client, self._clock, question, (topic.name, partition), batch)}
+        offset = _send(client, self._clock, question, (topic.name, partition), batch)
+        return {"partition": partition, "offset": offset, **notes}
 
     def _part(self, client: ClusterClient, question: Question, name: str) -> bytes | None:
         if question.is_null(name) or question.text(f"{name}_format", "text") != "schema":
@@ -118,6 +140,23 @@ class RecordProducer:
         """Any partition that has a leader."""
         led = [number for number, each in topic.partitions.items() if each.leader >= 0] or list(topic.partitions)
         return led[self._chance.randrange(len(led))]
+
+
+def _keys(found: batches.Fetched, batch: batches.Batch) -> Iterator[bytes | None]:
+    """The keys of a batch, read within the console's limits of memory."""
+    return (None if isinstance(each, Unreadable) else each.key for each in entries_from(batch, found.first))
+
+
+def _partition_of(key: bytes, finding: Finding, count: int) -> int:
+    """A key's partition. If the topic's hash is in doubt and matters for this key, the user has to choose."""
+    choices = {name: place(key, count) for name, place in PARTITIONERS.items()}
+    if finding is Finding.PERHAPS_LIBRDKAFKA and choices["java"] != choices["librdkafka"]:
+        raise cluster_refused(
+            "Not sent. The topic's recent keys suggest librdkafka's hash, but do not prove it. Enter partition "
+            f"{choices['librdkafka']} if its producers use confluent-kafka or kcat, or {choices['java']} if they hash "
+            "as the Java client does."
+        )
+    return choices[finding.partitioner]
 
 
 def _data(question: Question, name: str) -> bytes | None:

@@ -19,14 +19,14 @@ from odradek.cli.records.consuming.session import MEMBERS, Member, Session
 from odradek.cli.records.consuming.subscription import Subscription
 from odradek.cli.records.filter_options import chosen_filter, filter_options, judge
 from odradek.cli.records.forwarding import Forwarding
-from odradek.cli.records.key_placement import KeySample, doubt_of_hashing, doubt_of_keeping
 from odradek.cli.records.range_options import check_range, chosen_range, range_options
 from odradek.cli.records.schema_options import decoders, decoding_options
-from odradek.cli.records.sender import CODECS, Sender, partitioner_option
+from odradek.cli.records.sender import CODECS, Sender, followed_partitioner, partitioner_option
 from odradek.cli.records.timestamp_check import TimestampCheck
 from odradek.cli.terminal.output import is_for_people, say, warn
 from odradek.cli.terminal.signals import Interrupts
 from odradek.client.errors import CommandError
+from odradek.client.key_placement import KeySample, split_warning
 from odradek.log.records.compression.codecs import codec_named
 from odradek.log.records.record import Record
 from odradek.network.client.cluster_client import ClusterClient
@@ -81,7 +81,12 @@ def command(source: str, target: str, bootstrap_server: str, **options: Any) -> 
         session.start()
         count = subscription.partition_counts[source]
         keeps_partitions = count == destination.partitions and not options["ignore_partition"]
-        _check_keys(client, source, destination, None if keeps_partitions else options["partitioner"])
+        if keeps_partitions:
+            _check_kept_partitions(client, source, destination)
+        else:
+            partitioner = _chosen_partitioner(destination, options["partitioner"])
+            if forwarding.sender is not None:
+                forwarding.sender.use(partitioner)
         run = _Run(session, source, forwarding, destination, keeps_partitions=keeps_partitions)
         try:
             with failures_reported(bootstrap_server):
@@ -148,24 +153,29 @@ def _warn_of_start(group: str, starts: Offsets) -> None:
     )
 
 
-def _check_keys(own: ClusterClient, source: str, destination: _Destination, partitioner: str | None) -> None:
-    """Warn if the copies would be apart from their keys' other records. With None, they keep their partitions."""
-    if destination.partitions == 1:
-        return
+def _chosen_partitioner(destination: _Destination, given: str | None) -> str:
+    """The partitioner for the copies. Warns if they would be apart from their keys' other records."""
     target = KeySample.of(destination.client, destination.topic, destination.partitions)
-    if partitioner is None:
-        doubt = doubt_of_keeping(target, lambda: KeySample.of(own, source, destination.partitions))
-    else:
-        doubt = doubt_of_hashing(target, partitioner)
-    if doubt:
-        warn(doubt)
+    if given is None:
+        return followed_partitioner(destination.topic, target)
+    if target.defies(given):
+        cure = f"; add --partitioner {target.partitioner}" if target.partitioner else ""
+        warn(split_warning(destination.topic, f"that of --partitioner {given}") + cure)
+    return given
+
+
+def _check_kept_partitions(own: ClusterClient, source: str, destination: _Destination) -> None:
+    """Warn if copies that keep their partitions would be apart from their keys' other records."""
+    theirs = KeySample.of(destination.client, destination.topic, destination.partitions).partitioner
+    if theirs is not None and KeySample.of(own, source, destination.partitions).defies(theirs):
+        warn(f"{split_warning(destination.topic, f'those of {source}')}; add --ignore-partition --partitioner {theirs}")
 
 
 def _forwarding(destination: _Destination, options: Mapping[str, Any]) -> Forwarding:
     client, sender, codec = destination.client, None, options["compression"]
     if not options["dry_run"]:
         with failures_reported(destination.servers):
-            sender = Sender(client, destination.topic, None, codec_named(codec or "none"), -1, options["partitioner"])
+            sender = Sender(client, destination.topic, None, codec_named(codec or "none"), -1)
     maximum, on_error = options["maximum"], options["on_decode_error"]
     return Forwarding(sender, destination.servers, client.clock, maximum, on_error, keeps_codec=codec is None)
 

@@ -28,6 +28,7 @@ cdef class Batcher:
     cdef int64_t sticky
     cdef bint is_fixed
     cdef public bint uses_crc32
+    cdef public object before_hashing
     cdef object send, flush
     cdef public Py_ssize_t limit, known_to_fit
     cdef Py_ssize_t buffered

@@ -84,7 +84,8 @@ class Batcher:
 
     A batch has at most `limit` bytes of records. One larger than `known_to_fit` is sent alone, so that nothing after
     it is stored if it is refused. Records without a key go to `sticky`; if it `is_fixed`, so do those with one.
-    Keys are placed as the Java client places them, or as librdkafka does if it `uses_crc32`.
+    Keys are placed as the Java client places them, or as librdkafka does if it `uses_crc32`. While
+    `before_hashing` is set, it is called before a key is placed.
     """
 
     def __init__(
@@ -96,6 +97,7 @@ class Batcher:
         self.send = send
         self.flush = flush
         self.uses_crc32 = False
+        self.before_hashing: Callable[[], None] | None = None
         self.limit = self.known_to_fit = self.buffered = 0
         self.pending: dict[int, Pending] = {}
         self.spare: Writer | None = None
@@ -115,6 +117,8 @@ class Batcher:
         With a `reader`, the key, value and headers are copied from its current record.
         """
         if partition < 0 and key is not None and not self.is_fixed:
+            if self.before_hashing is not None:
+                self.before_hashing()
             if not self.uses_crc32:
                 partition = (murmur2(key, 0, len(key)) & 0x7FFFFFFF) % self.partitions
             elif key:  # librdkafka treats an empty key as none

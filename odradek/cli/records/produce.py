@@ -104,7 +104,7 @@ def command(
     partition: int | None,
     compression: str,
     acks: str,
-    partitioner: str,
+    partitioner: str | None,
     files: tuple[Path, ...] = (),
     input_format: str = "lines",
     key: str | None = None,
@@ -142,7 +142,9 @@ def command(
     try:
         with cluster(bootstrap_server) as client:
             required = -1 if acks == "all" else int(acks)
-            sender = Sender(client, topic, partition, codec_named(compression), required, partitioner)
+            sender = Sender(client, topic, partition, codec_named(compression), required)
+            if partitioner is not None:
+                sender.use(partitioner)
             feed.run(sender, files, TimestampCheck(client, topic))
     except CommandError as error:
         if sender is None:

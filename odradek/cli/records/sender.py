@@ -10,8 +10,10 @@ from dataclasses import dataclass
 import click
 
 from odradek.cli.records.lines import Batcher
+from odradek.cli.terminal.output import warn
 from odradek.client.admin.topics import partition_count
 from odradek.client.errors import CommandError
+from odradek.client.key_placement import PARTITIONERS, Finding, KeySample
 from odradek.client.outgoing import Batch, packed
 from odradek.client.producer import Producer, ProducerSettings
 from odradek.log.records.batch import HEADER_SIZE, RecordBatch
@@ -31,9 +33,9 @@ _SMALL_RECORD_BYTES = 1000  # taken to fit any topic
 _UNATTENDED_MS = 1_000
 
 partitioner_option = click.option(
-    "--partitioner", default="java", type=click.Choice(["java", "librdkafka"]), show_default=True,
+    "--partitioner", type=click.Choice(list(PARTITIONERS)),
     help="Place keys as the Java client, kafka-python and aiokafka do (murmur2), or as confluent-kafka and kcat do "
-    "(CRC32).",
+    "(CRC32). Default: librdkafka if the topic's recent keys follow it, otherwise java.",
 )  # fmt: skip
 
 
@@ -59,12 +61,11 @@ class _Lines(Batch):
 class Sender:
     """Sends what its `batcher` is given. The next batch fills while one is on its way, so the order is kept.
 
-    `sent` records are acknowledged. If a call has raised, `uncertain` more may have been stored.
+    `sent` records are acknowledged. If a call has raised, `uncertain` more may have been stored. Unless it was
+    told to `use` a partitioner, the topic's recent keys choose one when the first key has to be placed.
     """
 
-    def __init__(
-        self, client: ClusterClient, topic: str, partition: int | None, codec: int, acks: int, partitioner: str = "java"
-    ) -> None:
+    def __init__(self, client: ClusterClient, topic: str, partition: int | None, codec: int, acks: int) -> None:
         self.codec = codec
         self._acks = acks
         self._clock = client.clock
@@ -73,7 +74,7 @@ class Sender:
             raise CommandError(f"topic {topic} has no partition {partition}; it has {counted(count, 'partition')}")
         sticky = SystemChance().randrange(count) if partition is None else partition
         self.batcher = Batcher(count, sticky, partition is not None, self._send, self.flush)
-        self.batcher.uses_crc32 = partitioner == "librdkafka"
+        self.batcher.before_hashing = lambda: self._follow(client, topic)
         # The topic's limit is learned from responses: reading its configs needs ZooKeeper and another ACL.
         self.batcher.limit = MAX_BATCH_BYTES - HEADER_SIZE
         self.batcher.known_to_fit = _SMALL_RECORD_BYTES
@@ -100,6 +101,10 @@ class Sender:
         numbers = [each.numbers[0] for each in self.batcher.pending.values()]
         return min(numbers + [each.numbers[0] for each in self._sending], default=None)
 
+    def use(self, partitioner: str) -> None:
+        """Place the keys with this partitioner."""
+        self.batcher.uses_crc32, self.batcher.before_hashing = partitioner == "librdkafka", None
+
     def outcome(self, place: str | None, items: str = "records") -> str:
         """Says what was stored before a failure. `place` is that of the first of the `items` that was not."""
         text = f"{counted(self.sent, 'record')} {'was' if self.sent == 1 else 'were'} "
@@ -122,6 +127,10 @@ class Sender:
         """
         if self._sending and self._clock.monotonic_ms() - self._sent_ms >= _UNATTENDED_MS:
             self._wait()
+
+    def _follow(self, client: ClusterClient, topic: str) -> None:
+        self._wait()  # which frees the connection
+        self.use(followed_partitioner(topic, KeySample.of(client, topic, self.batcher.partitions)))
 
     def _send(self, partition: int) -> None:
         pending = self.batcher.pending[partition]
@@ -164,6 +173,17 @@ class Sender:
     def _split(self, first: _Lines, second: _Lines) -> None:
         self.batcher.limit = min(self.batcher.limit, self._sending[0].size // 2)
         self._sending[:1] = first, second
+
+
+def followed_partitioner(topic: str, sample: KeySample) -> str:
+    """The partitioner for a topic with these keys. The user is told unless it is plainly Java's."""
+    finding = sample.finding
+    if (remark := finding.remark(topic)) is not None:
+        if finding is Finding.LIBRDKAFKA:
+            click.echo(f"odradek: {remark}", err=True)
+        else:
+            warn(remark)
+    return finding.partitioner
 
 
 def _producer(client: ClusterClient, acks: int, on_stored: Callable[[TopicPartition, Batch, int], None]) -> Producer:

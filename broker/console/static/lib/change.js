@@ -50,4 +50,4 @@ function outcome(error, isSent, isUnknown) {
 }
 
 // With a ticket, the partition's leader stores a record once, whatever happens to this broker.
-export const ticketFor = (topic) => () => post("produce-ticket", { topic }, null, CHANGE_MS);
+export const ticketFor = (topic, byKey) => () => post("produce-ticket", { topic, by_key: Number(byKey) }, null, CHANGE_MS);

@@ -38,8 +38,8 @@ export function sendAgain(source, row, done) {
       const stored = await change("resend-record", {
         ...source, partition: row.partition, offset: row.offset,
         to_topic: target, to_partition: data.get("partition") === "" ? -1 : Number(data.get("partition")),
-      }, ticketFor(target));
-      say(`Produced to partition ${stored.partition} of ${target} at offset ${count(stored.offset)}.`);
+      }, ticketFor(target, data.get("partition") === ""));
+      say(`Produced to partition ${stored.partition} of ${target} at offset ${count(stored.offset)}.${stored.note ? ` ${stored.note}` : ""}`);
       done();
     },
   });

@@ -37,8 +37,8 @@ export function produceRecord({ topic, partition = -1, maxBytes, schemas, schema
       const stored = await change("produce-record", {
         topic, partition: data.get("partition") === "" ? -1 : Number(data.get("partition")),
         key: k.text || null, key_format: k.format, value: v.text, value_format: v.format, headers: list, ...k.schema, ...v.schema,
-      }, ticketFor(topic));
-      say(`Produced to partition ${stored.partition} at offset ${count(stored.offset)}.`);
+      }, ticketFor(topic, data.get("partition") === "" && Boolean(k.text)));
+      say(`Produced to partition ${stored.partition} at offset ${count(stored.offset)}.${stored.note ? ` ${stored.note}` : ""}`);
       done?.();
     },
   }).querySelector("textarea").focus();
