@@ -69,6 +69,8 @@ nav:
       - Schema registries: command-line/schemas.md
       - Coming from kcat and rpk: command-line/kcat-and-rpk.md
       - Kafka's tools in the image: command-line/kafka-tools.md
+  - Data frames:
+      - Reading a topic: frames/reading.md
   - Schema registry:
       - Overview: registry/README.md
       - Managing schemas: registry/command-line.md

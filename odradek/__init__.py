@@ -5,6 +5,8 @@
     with Cluster(brokers=3) as cluster:
         print(cluster.bootstrap_servers)
 
+`read_topic` gives a topic of any Kafka cluster as a table for pandas, Polars or DuckDB.
+
 Brokers run in child processes. `odradek.broker`, `odradek.spark_jobs` and the other top-level folders of the
 repository are subpackages; in a checkout they are symbolic links.
 """
@@ -18,16 +20,24 @@ from odradek.platform.compiled import FINDER
 
 if TYPE_CHECKING:
     from odradek.cluster import Cluster, ClusterError
+    from odradek.topic_io.reading import consume_topic as consume_topic
+    from odradek.topic_io.reading import read_topic as read_topic
+    from odradek.topic_io.reading import scan_topic as scan_topic
 
-__all__ = ["Cluster", "ClusterError"]
+__all__ = ["Cluster", "ClusterError"]  # `import *` must work without the extra `frames`
+
+_MODULES = {
+    **dict.fromkeys(__all__, "odradek.cluster"),
+    **dict.fromkeys(("consume_topic", "read_topic", "scan_topic"), "odradek.topic_io.reading"),
+}
 
 sys.meta_path.insert(0, FINDER)
 
 
 def __getattr__(name: str) -> object:
-    """Import `Cluster` and `ClusterError` only on first use, since pytest imports this package at every start."""
-    if name in __all__:
-        from odradek import cluster
+    """Import a public name only on first use, since pytest imports this package at every start."""
+    if name in _MODULES:
+        from importlib import import_module
 
-        return getattr(cluster, name)
+        return getattr(import_module(_MODULES[name]), name)
     raise AttributeError(f"module 'odradek' has no attribute {name!r}")

@@ -1,4 +1,4 @@
-"""What goes wrong with a cluster of a program."""
+"""What goes wrong when a program starts or uses a cluster."""
 
 from __future__ import annotations
 
@@ -19,12 +19,24 @@ class InvalidFaultError(ClusterError, ValueError):
     """`inject` was given a fault that cannot fire."""
 
 
+class RecordValueError(ClusterError, ValueError):
+    """The value of the record at `partition` and `offset` does not fit the columns of a data frame."""
+
+    def __init__(self, message: str, partition: int = -1, offset: int = -1) -> None:
+        super().__init__(message)
+        self.partition, self.offset = partition, offset
+
+
 class FaultNotFiredError(AssertionError):
     """The block of a fault has ended, and no request has matched it."""
 
 
 class ClusterConfigWarning(UserWarning):
     """The configuration of a cluster has a key that brokers do not know."""
+
+
+class TopicWarning(UserWarning):
+    """A read or write of a data frame has succeeded, but its result may not be all that the caller expects."""
 
 
 def unsupported_platform() -> str | None:

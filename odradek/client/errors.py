@@ -13,3 +13,7 @@ class CommandError(Exception):
 
 class MissingPrerequisiteError(CommandError):
     """Something that must be installed is not; the message names it and the cure."""
+
+
+class NoRegistryError(CommandError):
+    """No option, client file or dev cluster names a schema registry."""

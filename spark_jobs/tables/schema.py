@@ -8,12 +8,13 @@ from typing import Any
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
+from odradek.frames import record_columns as names
 from odradek.schemas.decimals import MAX_PRECISION
 from odradek.spark_jobs.tables.sql import quoted
 
-PREFIX = "_kafka_"
-TOPIC, PARTITION, OFFSET = f"{PREFIX}topic", f"{PREFIX}partition", f"{PREFIX}offset"
-TIMESTAMP, KEY, HEADERS, TOMBSTONE = f"{PREFIX}timestamp", f"{PREFIX}key", f"{PREFIX}headers", f"{PREFIX}tombstone"
+PREFIX = names.PREFIX
+TOPIC, PARTITION, OFFSET = names.TOPIC, names.PARTITION, names.OFFSET
+TIMESTAMP, KEY, HEADERS, TOMBSTONE = names.TIMESTAMP, names.KEY, names.HEADERS, names.TOMBSTONE
 _HEADER = t.StructType([t.StructField("key", t.StringType()), t.StructField("value", t.BinaryType())])
 RECORD = t.StructType(
     [

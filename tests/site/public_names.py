@@ -1,10 +1,13 @@
 """The Python names that users can rely on. `reference/python.md` shows them, and `public_interface.txt` pins them."""
 
 IMPORTS = {
-    "odradek": ("Cluster ClusterError", "[A cluster in a program](../start/python.md)"),
+    "odradek": (
+        "Cluster ClusterError consume_topic read_topic scan_topic",
+        "[A cluster in a program](../start/python.md), and [topics as data frames](../frames/reading.md)",
+    ),
     "odradek.cluster": ("Fault Record SchemaRegistry", "What its methods return"),
     "odradek.errors": (
-        "ClusterConfigWarning ClusterTimeoutError FaultNotFiredError InvalidFaultError",
+        "ClusterConfigWarning ClusterTimeoutError FaultNotFiredError InvalidFaultError RecordValueError TopicWarning",
         "What its methods raise, or warn with",
     ),
     "odradek.pytest_plugin": (

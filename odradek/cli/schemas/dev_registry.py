@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from odradek.cli.connection.client_settings import read_settings
-from odradek.client.errors import CommandError
+from odradek.client.errors import CommandError, NoRegistryError
 from odradek.dev.cluster.brokers import HOST
 from odradek.dev.cluster.registry import bypass_proxy
 from odradek.dev.discovery.registry_note import DOWN, RegistryNote
@@ -34,7 +34,7 @@ def dev_registry(
     note = RegistryNote.of(cluster)
     if note is None:
         cure = "use WSL" if IS_WINDOWS else "start it with the `schemas` extra installed and without --no-registry"
-        raise CommandError(
+        raise NoRegistryError(
             f"the cluster of `odradek dev` has no schema registry: {cure}, or pass --schema-registry", exit_code=2
         )
     if note.state == DOWN:

@@ -14,7 +14,7 @@ import click
 from odradek.cli.connection.client import command_settings
 from odradek.cli.connection.client_settings import ClientSettings, read_settings
 from odradek.cli.connection.profiles import find
-from odradek.client.errors import CommandError
+from odradek.client.errors import CommandError, NoRegistryError
 from odradek.network.client.librdkafka_keys import overlay
 from odradek.network.client.registry_keys import URL, Login, with_client_file
 
@@ -97,12 +97,20 @@ def chosen_registry(needed_by: str, *, has_brokers: bool = True) -> Registry:
         found = dev_registry(servers, merged, user) if servers else None
         if found is None:
             text = f"{needed_by} needs --schema-registry or {REGISTRY_VARIABLE}, or a dev cluster with a registry"
-            raise CommandError(f"{text}, or a client file with {URL}", exit_code=2)
+            raise NoRegistryError(f"{text}, or a client file with {URL}", exit_code=2)
         place, defaults = found
         if user is None:
             login["password"] = None  # it is meant for another registry
         login = {name: value or defaults.get(name) for name, value in login.items()}
     return opened(place, "--schema-registry", login | {"context": given("registry_context")})
+
+
+def optional_registry() -> Registry | None:
+    """The registry of `chosen_registry`, or None if nothing names one. Raises CommandError."""
+    try:
+        return chosen_registry("")
+    except NoRegistryError:
+        return None
 
 
 def _with_settings(place: str | None, login: Login, settings: ClientSettings) -> tuple[str | None, Login]:

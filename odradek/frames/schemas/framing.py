@@ -29,15 +29,19 @@ class Frames(NamedTuple):
         return self.data[self.spans[row, 0] : self.spans[row, 1]].tobytes()
 
 
-def frames_of(column: pa.Array) -> Frames:
+def spans_of(column: pa.Array) -> tuple[npt.NDArray[np.uint8], npt.NDArray[np.int64]]:
+    """Return the bytes of a binary column, and the start and end of each value in them."""
+    if len(column) == 0:
+        return np.empty(0, np.uint8), np.empty((0, 2), np.int64)
     wide = column.cast(pa.large_binary())
     _, edges_buffer, data_buffer = wide.buffers()
-    if len(wide) == 0:
-        return Frames({}, {}, np.empty(0, np.uint8), np.empty((0, 2), np.int64))
     edges = np.frombuffer(edges_buffer, np.int64, len(wide) + 1, 8 * wide.offset)
-    data = np.frombuffer(data_buffer or b"", np.uint8)
-    wrong = valid_of(wide)
-    spans, sizes = np.column_stack((edges[:-1], edges[1:])), np.diff(edges)
+    return np.frombuffer(data_buffer or b"", np.uint8), np.column_stack((edges[:-1], edges[1:]))
+
+
+def frames_of(column: pa.Array) -> Frames:
+    (data, spans), wrong = spans_of(column), valid_of(column)
+    edges, sizes = spans[:, 0].copy(), spans[:, 1] - spans[:, 0]
     groups = {}
     for first, size in HEAD_SIZES.items():
         rows = np.flatnonzero(wrong & (sizes >= size))

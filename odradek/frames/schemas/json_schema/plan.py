@@ -21,7 +21,11 @@ from odradek.frames.schemas.json_schema.shapes import UNSIGNED, as_text
 from odradek.schemas.json_schema.digits import parse_with_digits
 from odradek.schemas.json_schema.form import Node
 
+DIGITS = pa.large_string()
+"""The type of a target that takes the text of a number or a string, so that a decimal keeps all its digits."""
 _SCALARS = {
+    pa.null(): (Kind.NULL,),
+    DIGITS: (Kind.INTEGER, Kind.FLOAT, Kind.STRING),
     pa.string(): (Kind.STRING,),
     pa.int64(): (Kind.INTEGER,),
     UNSIGNED: (Kind.INTEGER,),
@@ -102,6 +106,8 @@ class _Planner:
 
     def _part(self, node: int, part: int, kind: Kind, schemas: list[Node], target: Target | None) -> Build:
         """Plan the values of one kind that `node` has, and return their builder."""
+        if kind == Kind.FLOAT and target is not None and target.type == DIGITS:
+            return lambda cells: cells.binary(part, pa.string())
         if kind in (Kind.INTEGER, Kind.FLOAT, Kind.STRING):
             return _scalars(part, kind, [self._checks.of_values(each, kind) for each in schemas])
         in_loop = IN_LOOP.get(kind, set())
@@ -205,6 +211,8 @@ def _as(values: pa.Array, kind: pa.DataType) -> pa.Array:
 
     An integer that a double cannot hold is refused, since a table may have a column for its exact value.
     """
+    if kind == pa.null():
+        return pa.nulls(len(values))
     return arrays.exact_floats(values, kind) if (values.type, kind) == (pa.int64(), pa.float64()) else values.cast(kind)
 
 
