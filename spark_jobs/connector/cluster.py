@@ -144,14 +144,14 @@ class ClusterMetadata:
         except UnsupportedVersion:  # a service that has no configs to describe
             return {}
 
-    def samples(self, starts: Mapping[Partition, int]) -> dict[Partition, list[Sample]]:
+    def samples(self, starts: Mapping[Partition, int], fetch_bytes: int) -> dict[Partition, list[Sample]]:
         """Return adjacent samples from each of these offsets on. A partition that cannot be read is left out."""
         from odradek.spark_jobs.connector.sampler import fetch_samples  # no task needs it
 
         timeout_ms = min(self._options.poll_timeout_ms, self._options.client.request_timeout_ms)
-        found, out_of_range = fetch_samples(self.client, self._clock, starts, timeout_ms)
+        found, out_of_range = fetch_samples(self.client, self._clock, starts, fetch_bytes, timeout_ms)
         firsts = earliest(self, out_of_range, tolerate_missing=True) if out_of_range else {}
-        return found | {each: [Sample(starts[each], at, 0)] for each, at in firsts.items() if at > starts[each]}
+        return found | {each: [Sample(at, 0)] for each, at in firsts.items() if at > starts[each]}
 
     def missing(self, partitions: Iterable[Partition], topic_ids: Mapping[str, bytes]) -> set[Partition]:
         """Return the partitions that do not exist, or whose topic no longer has the given id.

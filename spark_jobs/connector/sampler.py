@@ -1,13 +1,14 @@
-"""Fetches a few records at given offsets, to tell their uncompressed size."""
+"""Fetches records at given offsets, to tell their uncompressed size."""
 
 from __future__ import annotations
 
 import contextlib
 import logging
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+
+import pyarrow as pa
 
 from odradek.client.fetcher import Fetcher, FetchSettings
-from odradek.frames.records.batch_table import scan_batches
 from odradek.frames.records.decoder import CorruptBatchError, Decoder, next_offset_after
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -19,22 +20,20 @@ from odradek.timer.clock import Clock
 
 logger = logging.getLogger("spark_jobs.connector.sampler")
 
-_SETTINGS = FetchSettings(partition_bytes=32 * 1024, response_bytes=512 * 1024)
 _COLUMNS = ("offset", "key", "value", "headers")
-_SPARSE_BATCHES = 64
-"""This many batches without a record, as compaction leaves them, are typical of their neighbours. Fewer are not."""
+_SAMPLE_BYTES = 64 * 1024
+"""More bytes than this are never spread evenly over several records."""
 
 
 def fetch_samples(
-    client: ClusterClient, clock: Clock, starts: Mapping[Partition, int], timeout_ms: int
+    client: ClusterClient, clock: Clock, starts: Mapping[Partition, int], fetch_bytes: int, timeout_ms: int
 ) -> tuple[dict[Partition, list[Sample]], list[Partition]]:
     """Return the samples at these offsets, and the partitions whose offset is out of range.
 
     A partition is in neither if it fails, or gives no records for that long.
     """
-    fetcher = Fetcher(
-        client, clock, _SETTINGS._replace(timeout_ms=timeout_ms), _sampled, on_error=lambda it: logger.info("%s", it)
-    )
+    settings = FetchSettings(partition_bytes=fetch_bytes, timeout_ms=timeout_ms)
+    fetcher = Fetcher(client, clock, settings, _sampled, on_error=lambda it: logger.info("%s", it))
     found: dict[Partition, list[Sample]] = {}
     out_of_range: list[Partition] = []
     deadline = clock.monotonic_ms() + timeout_ms
@@ -57,12 +56,16 @@ def _sampled(
         # Only the first partition of a response gets a batch that exceeds the limits, so the others ask again.
         return offset if offset < data.high_watermark else None, None
     try:
-        rows = next(Decoder(*partition, offset, NO_END, _COLUMNS).decode(records), None)
+        decoded = Decoder(*partition, offset, NO_END, _COLUMNS).decode(records)
+        samples = [each for rows in decoded for each in _samples_of(rows)]
     except CorruptBatchError:
         return None, None
-    if rows is None:
-        size = len(records) if len(scan_batches(records)) >= _SPARSE_BATCHES else 0
-        return None, (partition, [Sample(offset, following, size)] if following > offset else [])
-    first, last = rows["offset"][0].as_py(), rows["offset"][-1].as_py()
-    gap = [Sample(offset, first, 0)] if first > offset else []
-    return None, (partition, [*gap, Sample(first, last + 1, rows.nbytes)])
+    return None, (partition, [*samples, Sample(following, 0)] if following > offset else [])
+
+
+def _samples_of(rows: pa.RecordBatch) -> Iterator[Sample]:
+    if (size := rows.nbytes) <= _SAMPLE_BYTES or len(rows) == 1:
+        yield Sample(rows["offset"][-1].as_py() + 1, size)
+    else:
+        yield from _samples_of(rows[: len(rows) // 2])
+        yield from _samples_of(rows[len(rows) // 2 :])

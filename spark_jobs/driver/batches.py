@@ -26,7 +26,13 @@ from odradek.timer.clock import SystemClock, pause
 Write = Callable[[Any, int], Mapping[str, int]]
 """Writes a micro-batch unless it was written before, and returns counts. Spark Connect pickles it."""
 
-DEFAULTS = {"startingOffsets": "earliest", "includeHeaders": "true", "odradek.fail.on.deleted.topics": "false"}
+DEFAULTS = {
+    "startingOffsets": "earliest",
+    "includeHeaders": "true",
+    "odradek.fail.on.deleted.topics": "false",
+    # A task fetches and expands whole record batches, about a megabyte of them, however few of their records it needs.
+    "odradek.min.bytes.per.partition": "4m",
+}
 # Longer than the brokers' default transaction.max.timeout.ms.
 OPEN_TRANSACTION_WAIT_MS = 16 * 60_000
 _POLL_MS = 500
@@ -46,6 +52,23 @@ def with_defaults(options: Mapping[str, str]) -> dict[str, str]:
         **{name: value for name, value in DEFAULTS.items() if name.lower() not in given},
         **options,
     }
+
+
+def waking(spark: Any, options: Mapping[str, str], every: str | None) -> dict[str, str]:
+    """Add a job's interval, written as for Spark's triggers, to the source's options. Raises click.UsageError.
+
+    A trigger with that interval would run only one limited batch in each, and so fall behind.
+    """
+    from pyspark.sql import functions as f
+    from pyspark.sql.types import CalendarIntervalType
+
+    if every is None:
+        return dict(options)
+    later = f.timestamp_seconds(f.lit(0)) + f.lit(every).try_cast(CalendarIntervalType())
+    interval_ms = spark.range(1).select(f.unix_millis(later)).first()[0]
+    if interval_ms is None or interval_ms < 0:
+        raise click.UsageError(f"--every is {every!r}; expected an interval such as '30 seconds' or '1 minute'")
+    return {**options, "odradek.wake.interval.ms": str(interval_ms)}
 
 
 class _Counting:
@@ -95,7 +118,7 @@ def run_batches(
     """
     from odradek.spark_jobs.spark_versions import HAS_ADMISSION_CONTROL
 
-    options = with_defaults(source_options)
+    options = waking(spark, with_defaults(source_options), every)
     read = ReadOptions.parse(options, streaming=True)
     await_open_transactions(read, checkpoint.offsets())
     # Before Spark 4.2, availableNow runs a single batch, which may be the replay of an interrupted one.
@@ -125,7 +148,7 @@ def _run_query(
         checkpoint.files.change([], [report, failure])
     stream = spark.readStream.format("odradek").options(**options).load()
     writer = stream.writeStream.foreachBatch(counting).option("checkpointLocation", checkpoint.location)
-    query = (writer.trigger(processingTime=every) if every else writer.trigger(availableNow=True)).start()
+    query = (writer if every else writer.trigger(availableNow=True)).start()
     try:
         while not query.awaitTermination(_MEANWHILE_SECONDS):
             meanwhile()

@@ -36,7 +36,7 @@ from odradek.spark_jobs.jobs.backup.progress import (
     resume,
 )
 from odradek.spark_jobs.jobs.registry_options import context_option, registry_options
-from odradek.spark_jobs.jobs.sizing import fit_stream, open_for_topics
+from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.options.read import ReadOptions
 from odradek.spark_jobs.tables.formats.delta import COLUMNS, LIFE, LOG, DeltaArchive
 from odradek.spark_jobs.tables.jars.selection import with_jars
@@ -255,7 +255,6 @@ def run(
     recovered = archive.recover()
     if recovered:
         say(f"completed {recovered} interrupted changes to the archive")
-    source_options = fit_stream(spark, source_options, is_repeating=every is not None)
     options, rows = ReadOptions.parse(with_defaults(source_options), streaming=True), _whole(archive.read())
     is_delta = isinstance(archive, DeltaArchive)
     resume(
@@ -332,7 +331,7 @@ def summary(spark: Any, path: str) -> list[dict[str, Any]]:
 @click.argument("path", callback=checked_option)
 @topic_options
 @format_option
-@click.option("--every", metavar="INTERVAL", help="Run continuously, one batch per interval, such as '1 minute'.")
+@click.option("--every", metavar="INTERVAL", help="Keep running, and catch up at this interval, such as '1 minute'.")
 @click.option("--compact/--no-compact", default=True, help="Compact small files at the end of the run.")
 @kafka_options
 @registry_options

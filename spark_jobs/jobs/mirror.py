@@ -23,7 +23,7 @@ from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.reporting import plurals
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.connector.copies import on_copies
-from odradek.spark_jobs.driver.batches import await_open_transactions, reported_errors, with_defaults
+from odradek.spark_jobs.driver.batches import await_open_transactions, reported_errors, waking, with_defaults
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import (
     SPLITTING,
@@ -42,7 +42,7 @@ from odradek.spark_jobs.jobs.mirroring.lacks import Lacks, MirroredRecords
 from odradek.spark_jobs.jobs.mirroring.table import CHECKPOINT, Table
 from odradek.spark_jobs.jobs.mirroring.tails import record_ends, tail_expression
 from odradek.spark_jobs.jobs.mirroring.translation import Stretch
-from odradek.spark_jobs.jobs.sizing import fit_stream, open_for_topics
+from odradek.spark_jobs.jobs.sizing import fit_mirror, open_for_topics
 from odradek.spark_jobs.options.connection import BOOTSTRAP, lookup_options, open_cluster
 from odradek.spark_jobs.options.read import EARLIEST, Partition, ReadOptions
 
@@ -85,7 +85,7 @@ class Mirror:
                     "the source and the target are the same cluster; use --prefix to name the copies differently"
                 )
         options = with_defaults({**unsplit(self._source), "includeHeaders": "true"})
-        options = fit_stream(self._spark, options, is_repeating=every is not None)
+        options = waking(self._spark, fit_mirror(self._spark, options, is_repeating=every is not None), every)
         read = replace(ReadOptions.parse(options, streaming=True), rollback_advice=_ROLLBACK_ADVICE)
         if not self._checkpoint.rests_at(self.table.position):
             self._recover(read)
@@ -97,7 +97,7 @@ class Mirror:
         await_open_transactions(read, self._checkpoint.offsets())
         stream = self._spark.readStream.format("odradek").options(**options).load()
         writer = stream.writeStream.foreachBatch(self.write).option("checkpointLocation", f"{self._state}/{CHECKPOINT}")
-        return (writer.trigger(processingTime=every) if every else writer.trigger(availableNow=True)).start()
+        return (writer if every else writer.trigger(availableNow=True)).start()
 
     def _recover(self, source: ReadOptions) -> None:
         """Find what is copied and continue after it, after a crash or without the right checkpoint."""
@@ -245,7 +245,7 @@ def run(mirror: Mirror, every: str | None) -> dict[str, Any]:
     default=BROKER_DEFAULT,
     help="Replication factor of created topics. Default: the target's default.replication.factor.",
 )
-@click.option("--every", metavar="INTERVAL", help="Run continuously, one batch per interval, such as '10 seconds'.")
+@click.option("--every", metavar="INTERVAL", help="Keep running, and catch up at this interval, such as '10 seconds'.")
 @kafka_options
 @spark_options
 def main(

@@ -16,7 +16,7 @@ from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs.driver.session import Launch, heap_bytes, is_connect, say
 from odradek.spark_jobs.jobs.reassignment_plan import replica_sizes
 from odradek.spark_jobs.options.connection import open_cluster
-from odradek.spark_jobs.options.read import Partition, ReadOptions
+from odradek.spark_jobs.options.read import Partition, ReadOptions, StreamBounds
 
 SETTING = "spark.sql.shuffle.partitions"
 # Bytes that one task of a shuffle is meant to have.
@@ -25,10 +25,8 @@ MAX_PARTITIONS = 10_000
 # Input up to which a job is over before an optimizing compiler has paid for itself.
 SHORT_BYTES = 512 * 1024 * 1024
 # A batch of a table is cached and sorted, and a local master has Spark's default heap for all of it.
-_LOCAL_BATCH_OFFSETS = 250_000
+_BATCH_OFFSETS = 250_000
 _BATCHES_IN_HEAP = 16
-# A task fetches and expands whole record batches, about a megabyte of them, however few of their records it needs.
-_LEAST_SHARE_BYTES = 4 * 1024 * 1024
 _CONNECT_CORES = 4  # assumed, since the server does not tell
 # Spark and Parquet count in rows, and assume small ones. A record can have megabytes, even after a million small ones.
 _FOR_LARGE_RECORDS = {
@@ -62,33 +60,29 @@ def fit_records(spark: Any) -> None:
 
 def fit_batches(spark: Any, options: ReadOptions) -> ReadOptions:
     """A table's options with a limit for a batch's bytes, and on a local master for its offsets. The user's stay."""
-    options = replace(
-        options,
-        max_bytes_per_trigger=options.max_bytes_per_trigger or _batch_bytes(spark),
-        min_bytes_per_partition=options.min_bytes_per_partition or _LEAST_SHARE_BYTES,
-    )
+    size = heap_bytes(spark) // _BATCHES_IN_HEAP if _is_local(spark) else TASK_BYTES * _cores(spark)
+    options = replace(options, max_bytes_per_trigger=options.max_bytes_per_trigger or size)
     if options.max_offsets_per_trigger or not _is_local(spark):
         return options
-    return replace(options, max_offsets_per_trigger=max(_LOCAL_BATCH_OFFSETS, options.min_offsets_per_trigger or 0))
+    return replace(options, max_offsets_per_trigger=max(_BATCH_OFFSETS, options.min_offsets_per_trigger or 0))
 
 
-def fit_stream(spark: Any, options: Mapping[str, str], *, is_repeating: bool) -> dict[str, str]:
-    """A streaming query's options with a limit for a batch's bytes, where Spark can honour one. The user's stays."""
+def fit_mirror(spark: Any, options: Mapping[str, str], *, is_repeating: bool) -> dict[str, str]:
+    """A mirror's options with a limit for a batch's offsets, unless the user has set one or Spark cannot honour it.
+
+    A group whose offset has no exact translation goes back to the start of its batch.
+    """
     from odradek.spark_jobs.spark_versions import HAS_ADMISSION_CONTROL
 
-    can_limit = HAS_ADMISSION_CONTROL or (is_repeating and not is_connect(spark))
-    if not can_limit:
+    bounds = StreamBounds.parse({name.lower(): value for name, value in options.items()})
+    if bounds.limiting_option or not (HAS_ADMISSION_CONTROL or (is_repeating and not is_connect(spark))):
         return dict(options)
-    defaults = {"maxBytesPerTrigger": _batch_bytes(spark), "odradek.min.bytes.per.partition": _LEAST_SHARE_BYTES}
-    given = set(map(str.lower, options))
-    return {**options, **{name: str(size) for name, size in defaults.items() if name.lower() not in given}}
+    offsets = _BATCH_OFFSETS * (1 if _is_local(spark) else _cores(spark))
+    return {**options, "maxOffsetsPerTrigger": str(max(offsets, bounds.min_offsets or 0))}
 
 
-def _batch_bytes(spark: Any) -> int:
-    """A share of a local master's heap, or else a task's worth for each core."""
-    if _is_local(spark):
-        return heap_bytes(spark) // _BATCHES_IN_HEAP
-    return TASK_BYTES * (_CONNECT_CORES if is_connect(spark) else int(spark.sparkContext.defaultParallelism))
+def _cores(spark: Any) -> int:
+    return _CONNECT_CORES if is_connect(spark) else int(spark.sparkContext.defaultParallelism)
 
 
 def _is_local(spark: Any) -> bool:

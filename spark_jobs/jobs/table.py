@@ -19,7 +19,7 @@ from odradek.network.inputs.directories import checked_option
 from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.network.inputs.text_files import read_text
 from odradek.platform import needs_extra
-from odradek.spark_jobs.driver.batches import reported_errors, with_defaults
+from odradek.spark_jobs.driver.batches import reported_errors, waking, with_defaults
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import Files, Launch, kafka_options, pairs, spark_options, topic_options
 from odradek.spark_jobs.jobs.archive import TABLE_STATE
@@ -92,10 +92,10 @@ def run(
     """Write new records to the table until caught up, or forever with ``every``. Raises click.ClickException."""
     from odradek.spark_jobs.tables.columns.widening import Consent
     from odradek.spark_jobs.tables.writing.contract import bind
-    from odradek.spark_jobs.tables.writing.run import interval_ms, own_session, write_batches
+    from odradek.spark_jobs.tables.writing.run import own_session, write_batches
     from odradek.spark_jobs.tables.writing.writer import BatchWriter
 
-    every_ms = interval_ms(spark, every) if every else None
+    source_options = waking(spark, source_options, every)
     settings = _settings(kind, partition_by, properties or {}, retention)
     keyed = (keys or KeyOptions()).keyed(values, upsert, migrate)
     dead_letters = _check_options(source_options, dead_letter_topic)
@@ -116,7 +116,7 @@ def run(
     options = replace(options, rollback_advice=ROLLBACK_ADVICE)
     with own_session(spark) as session:
         position = write.resume(session, options, resume_from)
-        totals = write_batches(session, write, checkpoint, options, position, every_ms)
+        totals = write_batches(session, write, checkpoint, options, position, every is not None)
     compacted = write.maintain(table, has_grown=totals["records"] > 0)
     return {**{name: totals[name] for name in ("batches", "records", "dead_letters")}, "files_compacted": compacted}
 
@@ -284,7 +284,7 @@ def _values(
     metavar="TOPIC",
     help="Topic for rejected records. Default: stop at the first rejected record.",
 )
-@click.option("--every", metavar="INTERVAL", help="Run continuously, one batch per interval, such as '1 minute'.")
+@click.option("--every", metavar="INTERVAL", help="Keep running, and catch up at this interval, such as '1 minute'.")
 @click.option("--compact/--no-compact", default=True, help="Compact small files at the end and every 100 batches.")
 @click.option(
     "--retention",

@@ -12,7 +12,7 @@ import click
 
 from odradek.network.inputs.directories import checked_option
 from odradek.network.inputs.repeated_options import CheckedCommand
-from odradek.spark_jobs.driver.batches import await_open_transactions
+from odradek.spark_jobs.driver.batches import await_open_transactions, waking
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import Files, Launch, kafka_options, say, spark_options
 from odradek.spark_jobs.jobs.sizing import open_for_topics
@@ -56,15 +56,15 @@ def _with_watermark(records: Any, delay: str) -> Any:
     return marked.withMetadata("timestamp", marked.schema["past"].metadata).drop("past")
 
 
-def start(frame: Any, sink_options: dict[str, str], *, mode: str, checkpoint: str, every: str | None) -> Any:
-    """The running query; without ``every`` it ends when all that is there has been counted."""
+def start(frame: Any, sink_options: dict[str, str], *, mode: str, checkpoint: str, once: bool) -> Any:
+    """The running query; with ``once`` it ends when all that is there has been counted."""
 
     def write(batch: Any, _: int) -> None:
         batch.write.format("odradek").mode("append").options(**sink_options).save()
 
     # Spark lets no Python sink take part in update mode, so each batch is written by itself, at least once as well.
     writer = frame.writeStream.foreachBatch(write).outputMode(mode).option("checkpointLocation", checkpoint)
-    return (writer.trigger(processingTime=every) if every else writer.trigger(availableNow=True)).start()
+    return (writer.trigger(availableNow=True) if once else writer).start()
 
 
 @click.command("windowed-counts", cls=CheckedCommand)
@@ -83,7 +83,7 @@ def start(frame: Any, sink_options: dict[str, str], *, mode: str, checkpoint: st
 )
 @click.option("--by", default="key", show_default=True, help="SQL expression to group the records by.")
 @click.option("--mode", type=click.Choice(["update", "append"]), default="update", show_default=True)
-@click.option("--every", default="10 seconds", show_default=True, help="Trigger interval between batches.")
+@click.option("--every", default="10 seconds", show_default=True, help="Catch up at this interval.")
 @click.option("--once", is_flag=True, help="Count the available records and exit.")
 @kafka_options
 @spark_options
@@ -109,9 +109,10 @@ def main(
     spark = open_for_topics(launch, "windowed-counts", source, endless=not once)
     position = Checkpoint(Files(spark, checkpoint), ".").offsets()
     await_open_transactions(ReadOptions.parse(source, streaming=True), position)
+    source = waking(spark, source, None if once else every)
     frame = counts(spark, source, window=window, slide=slide, watermark=watermark, by=by)
     target = {**connection_options(kafka), "topic": output}
-    query = start(frame, target, mode=mode, checkpoint=checkpoint, every=None if once else every)
+    query = start(frame, target, mode=mode, checkpoint=checkpoint, once=once)
     say(f"counting {topic} into {output}; the checkpoint is in {checkpoint}")
     query.awaitTermination()
     launch.show({"rows_read": sum(progress.numInputRows for progress in query.recentProgress)})

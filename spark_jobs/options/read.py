@@ -157,6 +157,7 @@ class ReadOptions:
     records_per_task: int | None = None
     max_bytes_per_trigger: int | None = None
     min_bytes_per_partition: int | None = None
+    wake_interval_ms: int = 0
     ahead_of_copy: Ahead = Ahead.FAIL
     rollback_advice: str | None = None
     """Set by a job that has no checkpoint of the user's: how its output can lose the records that a copy lacks."""
@@ -211,6 +212,7 @@ class ReadOptions:
             records_per_task=_records_per_task(given),
             max_bytes_per_trigger=bounds.max_bytes,
             min_bytes_per_partition=_byte_size(given, "odradek.min.bytes.per.partition"),
+            wake_interval_ms=count(given, "odradek.wake.interval.ms", 0),
             ahead_of_copy=_ahead_of_copy(given),
         )
 

@@ -157,6 +157,25 @@ def test_a_job_that_is_restarted_often_still_compacts(job, kind, cluster, tmp_pa
     assert job.call(compactions_of_a_short_run, kind, path, source) == 1
 
 
+def until_it_sleeps(spark, kind, path, source):
+    """Runs in the driver."""
+    from odradek.spark_jobs.jobs import table
+    from odradek.spark_jobs.tables.columns import decoding
+    from odradek.spark_jobs.tables.writing import run
+
+    with mock.patch.object(run, "pause", side_effect=KeyboardInterrupt), contextlib.suppress(KeyboardInterrupt):
+        table.run(spark, path, source, decoding.RawValues(), kind=kind, every="1 hour")
+
+
+def test_a_continuous_job_works_off_its_backlog_before_it_sleeps(job, kind, cluster, tmp_path):
+    topic, path = make_topic(cluster, 1), tmp_path / "t"
+    job.run(*table_command(cluster, kind, path, topic))
+    send(cluster, topic, [Record(None, b"a")] * 3)
+    source = {"kafka.bootstrap.servers": cluster.bootstrap, "subscribe": topic, "maxOffsetsPerTrigger": "2"}
+    job.call(until_it_sleeps, kind, path, source)
+    assert job.sql(f"SELECT count(*) n FROM {sql_name(job, kind, path)}") == [{"n": 3}]
+
+
 def test_a_backlog_in_steps_with_a_group_and_little_copying(job, kind, cluster, tmp_path):
     topic, path = make_topic(cluster, 1), tmp_path / ("history" if kind == "iceberg" else "50%41 [x]")
     command = table_command(cluster, kind, path, topic, "--option", f"odradek.group.id={topic}")

@@ -24,7 +24,7 @@ def test_counts(spark: Any, cluster: Cluster, tmp_path: Path, mode: str) -> None
     spark.conf.set("spark.sql.session.timeZone", "UTC")
     frame = windowed_counts.counts(spark, source, window="100 milliseconds", slide=None, watermark="1 second", by="key")
     checkpoint = str(tmp_path)
-    query = windowed_counts.start(frame, {**server, "topic": output}, mode=mode, checkpoint=checkpoint, every=None)
+    query = windowed_counts.start(frame, {**server, "topic": output}, mode=mode, checkpoint=checkpoint, once=True)
     assert query.awaitTermination(120)
     found: dict[tuple[str, str | None], int] = {}
     for row in reader(spark, cluster, output).orderBy("offset").collect():
@@ -39,7 +39,7 @@ def test_counts(spark: Any, cluster: Cluster, tmp_path: Path, mode: str) -> None
         # The newest event closes no window: the watermark is a second behind it.
         assert found == {}
         fill(cluster, topic, 3, first=10_000)
-        query = windowed_counts.start(frame, {**server, "topic": output}, mode=mode, checkpoint=checkpoint, every=None)
+        query = windowed_counts.start(frame, {**server, "topic": output}, mode=mode, checkpoint=checkpoint, once=True)
         assert query.awaitTermination(120)
         values = [json.loads(row.value) for row in reader(spark, cluster, output).collect()]
         counted = {(int(v["window_start"][20:23]) // 100, v["key"]): v["count"] for v in values}
@@ -57,7 +57,7 @@ def test_a_record_from_the_future_makes_no_other_late(spark, cluster, tmp_path, 
     def run(*records):
         send(cluster, topic, [Record(key, b"", 0, now + minutes * 60_000) for key, minutes in records])
         sink = {**server, "topic": output}
-        assert windowed_counts.start(frame, sink, mode=mode, checkpoint=str(tmp_path), every=None).awaitTermination(120)
+        assert windowed_counts.start(frame, sink, mode=mode, checkpoint=str(tmp_path), once=True).awaitTermination(120)
 
     run((b"first", -60), (b"tomorrow", 24 * 60))
     run(*[(b"on time", -30)] * 100, (b"late", -90), (b"open", -1))
@@ -73,7 +73,7 @@ def test_a_checkpoint_of_the_earlier_plan_continues(spark, cluster, tmp_path, mo
         send(cluster, topic, records)
         source, sink = {**server, "subscribe": topic, "startingOffsets": "earliest"}, {**server, "topic": output}
         frame = windowed_counts.counts(spark, source, window="1 minute", slide=None, watermark="1 minute", by="key")
-        query = windowed_counts.start(frame, sink, mode="update", checkpoint=str(tmp_path), every=None)
+        query = windowed_counts.start(frame, sink, mode="update", checkpoint=str(tmp_path), once=True)
         assert query.awaitTermination(120)
 
     with monkeypatch.context() as patch:

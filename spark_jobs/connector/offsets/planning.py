@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import heapq
 import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from odradek.spark_jobs.options.read import Partition
@@ -29,6 +29,10 @@ class Range:
     partition: int
     start: int
     end: int
+
+    @property
+    def place(self) -> Partition:
+        return self.topic, self.partition
 
     @property
     def size(self) -> int:
@@ -54,31 +58,14 @@ def from_json(value: Mapping[str, Mapping[str, int]]) -> dict[Partition, int]:
     }
 
 
-def rate_limit(limit: int, start: Offsets, end: Offsets, since: Offsets) -> dict[Partition, int]:
-    """At most ``limit`` offsets over all partitions, in proportion to what each has (Spark's rule).
+def rate_limit(limit: int, ranges: Collection[Range]) -> dict[Range, int]:
+    """Return an end for each range that is not empty, dividing `limit` offsets by their sizes (Spark's rule).
 
-    ``start`` is where the batch begins; a new partition begins at ``since`` (its earliest offset). A small partition
-    gets at least one offset, so none starves.
+    A small range gets at least one offset, so none starves.
     """
-    sizes: dict[Partition, int] = {}
-    for partition, last in end.items():
-        begin = start.get(partition, since.get(partition))
-        if begin is not None and last > begin:
-            sizes[partition] = last - begin
-    total = sum(sizes.values())
-    if total < 1:
-        return dict(end)
-    limited: dict[Partition, int] = {}
-    for partition, last in end.items():
-        size = sizes.get(partition)
-        if size is None:
-            limited[partition] = last
-            continue
-        begin = start.get(partition, since.get(partition, 0))
-        share = limit * (size / total)
-        granted = math.ceil(share) if share < 1 else math.floor(share)
-        limited[partition] = min(begin + granted, last)
-    return limited
+    total = sum(each.size for each in ranges)
+    shares = {each: limit * (each.size / total) for each in ranges if each.size}
+    return {each: min(each.start + max(1, math.floor(share)), each.end) for each, share in shares.items()}
 
 
 def split(ranges: Iterable[Range], min_partitions: int | None, max_records: int | None) -> list[Range]:

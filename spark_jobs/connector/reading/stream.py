@@ -16,6 +16,7 @@ from odradek.spark_jobs.connector.copies import CopyMetadata, on_copies, past_ga
 from odradek.spark_jobs.connector.offsets.open_transactions import StreamWatch
 from odradek.spark_jobs.connector.offsets.planning import (
     GROUP_REPORT,
+    NO_END,
     OffsetJson,
     Offsets,
     Range,
@@ -54,6 +55,7 @@ logger = logging.getLogger("spark_jobs.connector.reading.stream")
 # How long data that seems lost is looked for before that is reported, and how often.
 SUSPICION_MS = 3_000
 SUSPICION_STEP_MS = 100
+_NAP_MS = 1_000  # Spark cannot stop a query while the source plans
 
 
 class StreamMetadata(CopyMetadata, SampleSource, Protocol):
@@ -71,11 +73,13 @@ class StreamPlanner:
         self._is_available_now = False
         self._target: Position | None = None
         self._last_batch_ms: int | None = None
+        self._wake_ms = clock.monotonic_ms()
+        """When the stream woke to work off its backlog, or will wake next."""
         self._hint = PackingHint(options)
         self._watch = StreamWatch(metadata, clock)
         self._may_leave_topics = options.subscription.pattern is not None and not options.fail_on_deleted_topics
         limit = options.max_bytes_per_trigger
-        self._bytes = ByteLimit(limit, metadata, options.min_bytes_per_partition or 0) if limit else None
+        self._bytes = ByteLimit(limit, metadata, options.min_bytes_per_partition) if limit else None
         self._origins: dict[bytes, Origin | None] = {}
         self.last_known: dict[Partition, int] = {}
 
@@ -87,8 +91,11 @@ class StreamPlanner:
         """Where the next batch ends; the start itself when there is nothing to do yet.
 
         The options limit the batch unless ``limit`` is ReadAllAvailable. Spark passes none before 4.2, and then does
-        not ask for the log ends either, so the result has them.
+        not ask for the log ends either, so the result has them. Until the stream wakes, a call waits for a moment.
         """
+        if (asleep_ms := self._wake_ms - self._clock.monotonic_ms()) > 0:
+            pause(self._clock, min(asleep_ms, _NAP_MS))
+            return start
         is_first = start == INITIAL
         stored = self._initial() if is_first else Position.parse(start)
         end = self._end_after(stored)
@@ -99,15 +106,21 @@ class StreamPlanner:
         offsets = end.offsets
         if not isinstance(limit, ReadAllAvailable):
             if self._must_wait(valid, offsets):
+                self._fall_asleep()
                 return start
             self._last_batch_ms = self._clock.monotonic_ms()
             offsets = self._limited(valid, end)
+        if offsets == end.offsets:
+            self._fall_asleep()
         unreached = (
             {each: at for each, at in end.offsets.items() if at > offsets.get(each, at)} if limit is None else {}
         )
         following = Position(offsets, end.topic_ids, valid if is_first else None, latest=unreached or None)
         following = following.leaving(begin, self._options.subscription.matches)
         return start if following == stored and not is_first else following.to_json()
+
+    def _fall_asleep(self) -> None:
+        self._wake_ms = max(self._wake_ms + self._options.wake_interval_ms, self._clock.monotonic_ms())
 
     def initial_offset(self) -> OffsetJson:
         """The start of batch 0, which stands for the starting options."""
@@ -196,14 +209,14 @@ class StreamPlanner:
             return end.offsets
         new = [partition for partition in end.offsets if partition not in begin]
         since = earliest(self._metadata, new, tolerate_missing=True) if new else {}
-        starts, ends = {**since, **begin}, end.offsets
-        if maximum is not None and (ends := rate_limit(maximum, starts, ends, {})) != end.offsets:
-            # The offsets of a gap would fill one empty batch after another.
-            ends = rate_limit(maximum, past_gaps(starts, self._known_origins(end)), end.offsets, {})
-        if self._bytes is None:
-            return ends
-        ranges = [Range(*each, starts[each], last) for each, last in ends.items() if last > starts.get(each, last)]
-        return {**ends, **self._bytes.ends(ranges, self._metadata.topic_ids({each.topic for each in ranges}))}
+        # The offsets of a gap would fill one empty batch after another.
+        starts = past_gaps({**since, **begin}, self._known_origins(end))
+        ranges = [Range(*each, starts.get(each, last), last) for each, last in end.offsets.items()]
+        if self._bytes is not None:
+            ends = self._bytes.ends(ranges, self._metadata.topic_ids({each.topic for each in ranges}), maximum)
+        else:
+            ends = rate_limit(maximum or NO_END, ranges)
+        return {each.place: ends.get(each, each.end) for each in ranges}
 
     def _new_origins(self, end: Position) -> dict[str, Origin]:
         """Look up the origins of those topics that this run has not yet seen open."""

@@ -117,8 +117,8 @@ SOURCE = [
         "maxBytesPerTrigger",
         "S",
         "none",
-        "Maximum size of the uncompressed records in a micro-batch, such as `64m`. It is estimated from samples, and "
-        "always admits one record. Before Spark 4.2, it needs `register` and a repeating trigger.",
+        "Maximum size of the uncompressed records in a micro-batch, such as `64m`. It becomes a number of offsets, "
+        "at least one for each partition. Before Spark 4.2, it needs `register` and a repeating trigger.",
     ),
     ours(
         "odradek.min.bytes.per.partition",
@@ -126,6 +126,12 @@ SOURCE = [
         "one record",
         "The least share of `maxBytesPerTrigger` that a partition gets, such as `4m`. Partitions then take turns, so a "
         "watermark can drop the records of those that wait. The jobs `archive`, `mirror` and `table` set `4m`.",
+    ),
+    ours(
+        "odradek.wake.interval.ms",
+        "S",
+        "0",
+        "With the default trigger, the stream wakes at this interval and works off its backlog in limited batches.",
     ),
     same(
         "minOffsetsPerTrigger",

@@ -10,10 +10,6 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
-import click
-from pyspark.sql import functions as f
-from pyspark.sql import types as t
-
 from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs.connector.cluster import ClusterMetadata, SubscriptionError
 from odradek.spark_jobs.connector.offsets.position import INITIAL, Position
@@ -29,24 +25,15 @@ from odradek.timer.clock import SystemClock, pause
 _IDLE_MS = 10
 
 
-def interval_ms(spark: Any, every: str) -> int:
-    """An interval as Spark's triggers take it. Raises click.UsageError."""
-    later = f.timestamp_seconds(f.lit(0)) + f.lit(every).try_cast(t.CalendarIntervalType())
-    found: int | None = spark.range(1).select(f.unix_millis(later)).first()[0]
-    if found is None or found < 0:
-        raise click.UsageError(f"--every is {every!r}; expected an interval such as '30 seconds' or '1 minute'")
-    return found
-
-
 def write_batches(
     spark: Any,
     writer: BatchWriter,
     checkpoint: Checkpoint,
     options: ReadOptions,
     at: Position | None,
-    every: int | None,
+    is_endless: bool,
 ) -> Counter[str]:
-    """Write the records after ``at`` until caught up, or forever, a batch ``every`` ms. Returns the summed counts.
+    """Write the records after ``at`` until caught up, or forever. Returns the summed counts.
 
     ``spark`` must be an `own_session`.
     """
@@ -55,10 +42,10 @@ def write_batches(
     await_open_transactions(options, at.offsets if at else {})
     with ClusterMetadata(options) as metadata:
         planner, group = StreamPlanner(options, metadata, clock), metadata.group_commits()
-        if every is None:
+        if not is_endless:
             planner.prepare_available_now()
         while True:
-            started_ms, start = clock.monotonic_ms(), INITIAL if at is None else at.to_json()
+            start = INITIAL if at is None else at.to_json()
             try:
                 following = planner.latest_offset(start, None)
                 end = Position.parse(following)
@@ -74,10 +61,10 @@ def write_batches(
                 checkpoint.move_to(at)  # earlier releases continue from it
             if group is not None and at is not None:
                 group.commit(at.offsets)
-            if every is None and not is_due:
-                return totals
-            if every is not None:
-                pause(clock, max(_IDLE_MS, started_ms + every - clock.monotonic_ms()))
+            if not is_due:
+                if not is_endless:
+                    return totals
+                pause(clock, _IDLE_MS)
 
 
 @contextlib.contextmanager

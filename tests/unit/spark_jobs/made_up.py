@@ -46,6 +46,7 @@ class MadeUpCluster:
     copies: dict[str, Origin] = field(default_factory=dict)
     size_at: Callable[[Partition, int], int] = lambda partition, offset: 100
     sampled: int = 0
+    """The offsets that have been fetched for their sizes."""
 
     def partitions(self, options: ReadOptions, *, tolerate_missing: bool = False) -> list[Partition]:
         return sorted(p for p in self.ends if options.subscription.matches(p[0]))
@@ -66,9 +67,18 @@ class MadeUpCluster:
     def origins(self, topics):
         return {topic: self.copies[topic] for topic in topics if topic in self.copies}
 
-    def samples(self, starts):
-        self.sampled += len(starts)
-        return {p: [Sample(at, at + 1, self.size_at(p, at))] for p, at in starts.items()}
+    def samples(self, starts, fetch_bytes):
+        """As in a fetch, the first record may exceed the size, and a later one that would is left out."""
+        found = {}
+        for partition, start in starts.items():
+            samples, left = found.setdefault(partition, []), fetch_bytes
+            for offset in range(start, self.ends[partition]):
+                size = self.size_at(partition, offset)
+                if (left := left - size) < 0 and samples:
+                    break
+                samples.append(Sample(offset + 1, size))
+            self.sampled += len(samples)
+        return found
 
     def missing(self, partitions, topic_ids):
         recreated = {topic for topic, known in topic_ids.items() if self.ids.get(topic, known) != known}

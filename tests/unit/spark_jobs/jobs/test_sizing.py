@@ -11,13 +11,14 @@ import pytest
 pytest.importorskip("pyspark.sql.datasource")
 
 from odradek.spark_jobs import spark_versions
+from odradek.spark_jobs.driver.batches import with_defaults
 from odradek.spark_jobs.jobs import JOBS
 from odradek.spark_jobs.jobs.sizing import (
     SETTING,
     TASK_BYTES,
     fit_batches,
+    fit_mirror,
     fit_shuffle,
-    fit_stream,
     local_bytes,
     shuffle_partitions,
     topic_bytes,
@@ -50,16 +51,28 @@ def test_a_local_master_takes_a_backlog_in_steps(master, given, expected):
     ("master", "given", "expected"),
     [("local[2]", {}, 2**26), ("local", {"MaxBytesPerTrigger": "1g"}, 2**30), ("yarn", {}, 8 * TASK_BYTES)],
 )
-def test_the_jobs_limit_the_bytes_of_a_batch(master, given, expected):
+def test_a_table_limits_the_bytes_of_a_batch(master, given, expected):
     source = {"kafka.bootstrap.servers": "127.0.0.1:1", "subscribe": "t", **given}
     assert fit_batches(session(master), ReadOptions.parse(source, streaming=True)).max_bytes_per_trigger == expected
-    fitted = fit_stream(session(master), source, is_repeating=True)
-    assert ReadOptions.parse(fitted, streaming=True).max_bytes_per_trigger == expected
+
+
+@pytest.mark.parametrize(
+    ("master", "given", "added"),
+    [
+        ("local[2]", {}, {"maxOffsetsPerTrigger": "250000"}),
+        ("yarn", {}, {"maxOffsetsPerTrigger": "2000000"}),
+        ("local", {"minOffsetsPerTrigger": "300000"}, {"maxOffsetsPerTrigger": "300000"}),
+        ("local", {"MaxBytesPerTrigger": "1g"}, {}),
+        ("local", {"maxoffsetspertrigger": "5"}, {}),
+    ],
+)
+def test_a_mirror_limits_the_offsets_of_a_batch(master, given, added):
+    assert fit_mirror(session(master), given, is_repeating=True) == given | added
 
 
 def test_before_spark_4_2_only_a_repeating_query_gets_a_limit(monkeypatch):
     monkeypatch.setattr(spark_versions, "HAS_ADMISSION_CONTROL", False)
-    assert [bool(fit_stream(session("local"), {}, is_repeating=each)) for each in (False, True)] == [False, True]
+    assert [bool(fit_mirror(session("local"), {}, is_repeating=each)) for each in (False, True)] == [False, True]
 
 
 @pytest.mark.parametrize(
@@ -67,10 +80,8 @@ def test_before_spark_4_2_only_a_repeating_query_gets_a_limit(monkeypatch):
     [({}, 2**22), ({"maxBytesPerTrigger": "1g"}, 2**22), ({"odradek.MIN.bytes.per.partition": "1"}, 1)],
 )
 def test_the_jobs_give_a_partition_a_least_share(given, expected):
-    spark, source = session("local"), {"kafka.bootstrap.servers": "127.0.0.1:1", "subscribe": "t", **given}
-    of_table = fit_batches(spark, ReadOptions.parse(source, streaming=True))
-    of_query = ReadOptions.parse(fit_stream(spark, source, is_repeating=True), streaming=True)
-    assert (of_table.min_bytes_per_partition, of_query.min_bytes_per_partition) == (expected, expected)
+    source = with_defaults({"kafka.bootstrap.servers": "127.0.0.1:1", "subscribe": "t", **given})
+    assert ReadOptions.parse(source, streaming=True).min_bytes_per_partition == expected
 
 
 @pytest.mark.parametrize(

@@ -22,15 +22,11 @@ def test_json_is_sorted_and_comes_back() -> None:
 
 
 def test_rate_limit_is_in_proportion() -> None:
-    assert rate_limit(40, {A: 0, B: 0}, {A: 300, B: 100}, {}) == {A: 30, B: 10}
+    assert list(rate_limit(40, [Range(*A, 0, 300), Range(*B, 0, 100)]).values()) == [30, 10]
 
 
 def test_rate_limit_gives_each_partition_one_at_least() -> None:
-    assert rate_limit(10, {A: 0, B: 5}, {A: 10_000, B: 6}, {}) == {A: 9, B: 6}
-
-
-def test_rate_limit_of_a_new_partition_counts_from_its_first_offset() -> None:
-    assert rate_limit(10, {A: 100}, {A: 100, B: 1000}, {B: 900}) == {A: 100, B: 910}
+    assert list(rate_limit(10, [Range(*A, 0, 10_000), Range(*B, 5, 6), Range(*C, 7, 7)]).values()) == [9, 6]
 
 
 def test_rate_limit_never_passes_the_end_nor_goes_back() -> None:
@@ -39,7 +35,8 @@ def test_rate_limit_never_passes_the_end_nor_goes_back() -> None:
         start = {("t", p): draw.randrange(100) for p in range(draw.randrange(1, 6))}
         end = {p: begin + draw.randrange(50) for p, begin in start.items()}
         limit = draw.randrange(1, 200)
-        found = rate_limit(limit, start, end, {})
+        ends = rate_limit(limit, [Range(*p, start[p], end[p]) for p in start])
+        found = end | {each.place: at for each, at in ends.items()}
         assert all(start[p] <= found[p] <= end[p] for p in start)
         taken = sum(found[p] - start[p] for p in start)
         assert taken <= limit + len(start)

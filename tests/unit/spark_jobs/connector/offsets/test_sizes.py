@@ -1,18 +1,19 @@
 """`maxBytesPerTrigger` keeps batches near their limit, whatever the sizes of the records."""
 
 import random
+from collections import Counter
 
 import pytest
 
 pytest.importorskip("pyspark.sql.streaming.datasource")
 
-from odradek.spark_jobs.connector.offsets.planning import to_json
+from odradek.spark_jobs.connector.offsets.planning import from_json, to_json
 from odradek.spark_jobs.options.checks import OptionError
 from tests.unit.spark_jobs.connector.reading.test_stream_planner import ALL, A, B, planner
 from tests.unit.spark_jobs.made_up import MadeUpCluster, read_options
 
 MB = 1_000_000
-LIMIT = 64 * MB
+LIMIT = 8 * MB
 
 
 def batches(cluster, limit=LIMIT, **options):
@@ -30,26 +31,29 @@ def log_of(*runs):
     return [size for count, size in runs for _ in range(count)]
 
 
+def mixed(seed, count, share, size):
+    return random.Random(seed).choices([200, size], [1 - share, share], k=count)
+
+
 LOGS = {
-    "even": [log_of((2400, MB // 4))],
-    "large after small": [log_of((300_000, 50), (600, MB))],
-    "small after large": [log_of((600, MB), (300_000, 50))],
-    "large among small": [log_of((1000, 50), (600, MB), (1000, 50))] * 3,
-    "a large and a small partition": [log_of((600, MB)), log_of((300_000, 50))],
-    "more partitions than records fit": [log_of((4, MB))] * 200,
-    "random": [random.Random(seed).choices(range(MB // 2), k=600) for seed in range(4)],
+    "even": [log_of((300, MB // 4))],
+    "large after small": [log_of((30_000, 50), (80, MB))],
+    "small after large": [log_of((80, MB), (30_000, 50))],
+    "large among small": [log_of((1000, 50), (80, MB), (1000, 50))] * 3,
+    "a large and a small partition": [log_of((80, MB)), log_of((30_000, 50))],
+    "random": [random.Random(seed).choices(range(MB // 2), k=80) for seed in range(4)],
+    "one in a hundred is large": [mixed(seed, 10_000, 0.01, 100_000) for seed in range(6)],
+    "a short run of large": [log_of((61_234, 200), (300, MB // 4), (38_766, 200))],
+    "a short run near the ends": [log_of((15_000, 200), (50, MB // 4), (1666, 200))] * 6,
 }
 
 
-LEAST_SHARE = {"odradek.min.bytes.per.partition": str(4 * MB)}
+LEAST_SHARE = {"odradek.min.bytes.per.partition": str(MB // 2)}
 MARKER = 0
-TRANSACTIONS = {
-    "a record in each": [[MARKER, MB] * 1000 + [MARKER]],
-    "three records in each": [[MARKER, MB, MB, MB] * 400 + [MARKER]] * 2,
-    "several producers": [([MARKER] * 5 + [MB] * 5) * 200 + [MARKER] * 5],
-    "large after small": [[50, MARKER] * 100 + [MB, MARKER] * 1000],
-    "small after large": [[MARKER, MB] * 300 + [MARKER, 50] * 100_000 + [MARKER]],
-    "small": [[MARKER, 50] * 100_000 + [MARKER] * 20] * 3,
+LOGS |= {
+    "a record in each transaction": [[MARKER, MB] * 100 + [MARKER]],
+    "several transactional producers": [([MARKER] * 5 + [MB] * 5) * 20 + [MARKER] * 5],
+    "small transactions": [[MARKER, 50] * 10_000 + [MARKER] * 20] * 3,
 }
 
 
@@ -67,28 +71,83 @@ def sizes_of(logs, found):
 def test_batches_are_near_the_limit(logs, options):
     cluster = cluster_of(logs)
     sizes = sizes_of(logs, batches(cluster, **options))
-    assert max(sizes) <= 1.25 * LIMIT
+    assert max(sizes) <= LIMIT
     assert len(sizes) <= 2 + 1.5 * sum(sizes) / LIMIT
-    assert cluster.sampled <= len(sizes) * (40 + 2 * len(logs))
+    assert cluster.sampled <= sum(map(len, logs))
 
 
-@pytest.mark.parametrize("logs", TRANSACTIONS.values(), ids=TRANSACTIONS)
-def test_a_marker_says_nothing_about_the_records_around_it(logs):
-    sizes = sizes_of(logs, batches(cluster_of(logs)))
-    assert max(sizes) <= 1.25 * LIMIT
-    assert len(sizes) <= 2 + 2.5 * sum(sizes) / LIMIT
+def test_the_driver_fetches_only_a_part_of_very_large_batches():
+    logs = [mixed(seed, 150_000, 0.01, MB) for seed in range(2)]
+    cluster = cluster_of(logs)
+    *full, _ = sizes_of(logs, batches(cluster, limit=512 * MB))
+    assert 0.6 * 512 * MB < min(full) <= max(full) < 1.5 * 512 * MB
+    assert cluster.sampled < sum(map(len, logs)) / 4
+
+
+def windowed_counts(found, times, delay):
+    """Count by window as Spark does, which drops a record that is behind the watermark of the earlier batches."""
+    counts, watermark = Counter(), 0
+    for batch in found:
+        read = [time for each in batch for time in times[each.partition][each.start : each.end]]
+        counts.update(time // 60 for time in read if time >= watermark)
+        watermark = max(watermark, max(read) - delay)
+    return counts
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_a_watermark_drops_no_ordered_event_under_either_limit(seed):
+    draw = random.Random(seed)
+    count, partitions = 20_000, draw.randint(2, 8)
+    times = [range(number, count, partitions) for number in range(partitions)]
+    logs = [mixed(draw.random(), len(each), draw.choice([0.01, 0.05]), draw.choice([200, 20_000])) for each in times]
+    whole = Counter(time // 60 for time in range(count))
+    limit = sum(map(sum, logs)) // draw.randint(3, 12)
+    assert windowed_counts(batches(cluster_of(logs), limit), times, delay=200) == whole
+    by_offsets = batches(cluster_of(logs), 2**50, maxOffsetsPerTrigger=str(draw.randint(1000, 6000)))
+    assert windowed_counts(by_offsets, times, delay=200) == whole
 
 
 def test_many_partitions_take_turns_with_a_least_share():
-    found = batches(cluster_of([[1000] * 12_000] * 160), **LEAST_SHARE)
-    assert {each.size for batch in found for each in batch} == {4000}
+    found = batches(cluster_of([[1000] * 1500] * 160), **LEAST_SHARE)
+    assert {each.size for batch in found for each in batch} == {500}
     assert [each.partition for batch in found for each in batch] == list(range(160)) * 3
 
 
-def test_without_a_least_share_all_partitions_advance_in_step():
+@pytest.mark.parametrize("log", [[1000] * 150, [MB] * 3], ids=["small", "more partitions than records fit"])
+def test_without_a_least_share_all_partitions_advance_in_step(log):
     """A watermark would otherwise drop the records of those that wait."""
-    found = batches(cluster_of([[1000] * 1200] * 160))
+    found = batches(cluster_of([log] * 160))
     assert [{each.partition for each in batch} for batch in found] == [set(range(160))] * 3
+
+
+def caught_up(partitions):
+    """Return a cluster, and a function that adds so many records to each partition and plans the next batch."""
+    cluster = MadeUpCluster({}, {("t", number): 0 for number in range(partitions)})
+    stream, positions = planner(cluster, maxBytesPerTrigger=str(LIMIT)), [to_json(cluster.ends)]
+
+    def grow(count, only=None):
+        cluster.ends |= {each: end + count for each, end in cluster.ends.items() if only in (None, each)}
+        positions.append(stream.latest_offset(positions[-1], None))
+        return from_json(positions[-1])
+
+    grow(20)
+    return cluster, grow
+
+
+def test_a_stream_that_has_caught_up_samples_next_to_nothing():
+    cluster, grow = caught_up(50)
+    cluster.sampled = 0
+    for _ in range(10):
+        assert grow(0) == cluster.ends
+        assert grow(20) == cluster.ends
+    assert cluster.sampled <= 0.02 * 10 * 50 * 20
+
+
+@pytest.mark.parametrize("only", [None, B])
+def test_a_stream_that_has_caught_up_notices_larger_records(only):
+    cluster, grow = caught_up(4)
+    cluster.size_at = lambda partition, offset: MB // 4
+    assert sum(grow(300, only).values()) == 4 * 20 + 32
 
 
 def test_a_least_share_above_the_limit_is_the_limit():
@@ -99,7 +158,7 @@ def test_a_least_share_above_the_limit_is_the_limit():
 def test_partitions_that_catch_up_and_grow_again_starve_no_backlog():
     backlog = ("t", 2)
     cluster = MadeUpCluster({}, {A: 0, B: 0, backlog: 100})
-    stream, start = planner(cluster, maxBytesPerTrigger="100"), to_json(dict.fromkeys(cluster.ends, 0))
+    stream, start = planner(cluster, maxBytesPerTrigger="100", **LEAST_SHARE), to_json(dict.fromkeys(cluster.ends, 0))
     served = []
     for growing in (A, B) * 6:
         cluster.ends[growing] += 1
@@ -110,7 +169,7 @@ def test_partitions_that_catch_up_and_grow_again_starve_no_backlog():
 
 
 def test_a_record_above_the_limit_is_a_batch_and_the_partitions_take_turns():
-    found = batches(MadeUpCluster({}, {A: 2, B: 2}), limit=1)
+    found = batches(MadeUpCluster({}, {A: 2, B: 2}), limit=1, **LEAST_SHARE)
     assert [[(each.partition, each.size) for each in batch] for batch in found] == [[(0, 1)], [(1, 1)]] * 2
 
 
@@ -122,7 +181,7 @@ def test_the_lower_of_two_limits_applies(offsets, size):
 
 def test_a_partition_without_samples_advances_as_if_its_records_were_large():
     cluster = MadeUpCluster({}, {A: 100})
-    cluster.samples = lambda starts: {}
+    cluster.samples = lambda starts, fetch_bytes: {}
     assert [each.size for (each,) in batches(cluster, limit=64 * 2**20)] == [64, 36]
 
 

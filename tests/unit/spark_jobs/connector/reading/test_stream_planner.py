@@ -152,6 +152,18 @@ def test_nothing_new_is_no_batch() -> None:
     assert stream.latest_offset(start, ALL) == start
 
 
+def test_a_stream_that_wakes_works_off_its_backlog_and_then_sleeps():
+    cluster, clock, start = MadeUpCluster({}, {A: 25}), PassingClock(), to_json({A: 0})
+    stream = planner(cluster, clock, maxOffsetsPerTrigger="10", **{"odradek.wake.interval.ms": "60000"})
+    began, batches = clock.monotonic_ms(), []
+    while (now := clock.monotonic_ms() - began) < 150_000:
+        if (end := stream.latest_offset(start, None)) != start:
+            batches.append((now, from_json(end)[A]))
+        start, cluster.ends[A] = end, 25 if now < 1000 else 40
+    assert batches == [(0, 10), (0, 20), (0, 25), (60_000, 35), (60_000, 40)]
+    assert cluster.asked < 10
+
+
 def test_a_limit_is_kept_until_all_is_read() -> None:
     stream = planner(MadeUpCluster({}, {A: 300, B: 100}), maxOffsetsPerTrigger="40")
     position = to_json({A: 0, B: 0})
