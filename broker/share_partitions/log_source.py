@@ -198,7 +198,7 @@ class LogSource:
         while True:
             data = FetchPartitionData(partition.topic_id, first, -1, size, NO_EPOCH)
             found = partition_reads.read_records(
-                partition, _PARAMS[committed], data, size, is_first, 0, False, None, defers
+                partition, _PARAMS[committed], data, size, is_first, 0, False, None, defers, passes_gaps=False
             )
             if isinstance(found, ColdRead):
                 return found

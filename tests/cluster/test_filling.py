@@ -1,14 +1,16 @@
 """A topic that is being filled takes copied batches at their own offsets, and nothing else."""
 
+from contextlib import closing
 from functools import partial
 
 import pytest
-from confluent_kafka import KafkaException
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPartition
 
 from odradek.broker.security.authorization import Operation
 from odradek.client.admin.origins import read_origins, require_filling, write_origins
 from odradek.client.errors import CommandError
 from odradek.log.records.compression.codecs import Codec
+from odradek.log.records.record import BatchBuilder
 from odradek.log.records.stored_checks import gap_batch
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest
@@ -27,8 +29,8 @@ from tests.support.batches import iter_batches
 from tests.support.cluster import running_cluster
 from tests.support.commands import run
 from tests.support.filling import ORIGIN_ID, copied, fill, fill_request, set_origin, start_request, stored_offsets
-from tests.support.polling import eventually
-from tests.support.replication import leader_of, log_content, wait_in_sync
+from tests.support.polling import TIMEOUT_S, eventually
+from tests.support.replication import QUIET, leader_of, log_content, wait_in_sync
 from tests.support.transactions import transactional_producer, wait_none_open
 
 FAR = 5_000_000_000
@@ -112,7 +114,7 @@ def test_no_gap_batch_is_alone_in_a_response_unless_it_leads_to_the_end(cluster)
     ends = partial(fetched_ends, broker, topic)
     assert ends(0, partition_max_bytes=1000) == [3]
     assert ends(3)[0] == FAR + 1
-    assert (ends(FAR + 1, version=11), ends(FAR + 1, version=10)) == ([FAR + 3], [])
+    assert (ends(FAR + 1, version=11), ends(FAR + 1, version=10)) == ([FAR + 2, FAR + 3], [])
 
 
 def test_gap_batches_may_follow_each_other_and_kafka_go_gets_no_two_together(cluster):
@@ -123,6 +125,55 @@ def test_gap_batches_may_follow_each_other_and_kafka_go_gets_no_two_together(clu
     assert [ends(offset, version=10) for offset in (0, 1, 2006)] == [[1], [2006], []]
     assert ends(1, partition_max_bytes=1) == [2006]
     assert ends(2006)[-1] == 2009
+
+
+def position_at_the_end(cluster, topic, isolation):
+    """The offsets that librdkafka delivers, and its position when it has reached the end."""
+    settings = {"bootstrap.servers": cluster.bootstrap, "group.id": "unused", "isolation.level": isolation}
+    with closing(Consumer(settings | {"enable.partition.eof": True, "check.crcs": True} | QUIET)) as consumer:
+        consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
+        offsets = []
+        while not (message := consumer.poll(TIMEOUT_S)).error():
+            offsets.append(message.offset())
+        return offsets, consumer.position([TopicPartition(topic, 0)])[0].offset
+
+
+@pytest.mark.parametrize("isolation", ["read_committed", "read_uncommitted"])
+@pytest.mark.parametrize("end", [2, 1_000_002])
+def test_the_position_of_librdkafka_passes_a_gap_that_ends_the_log(cluster, end, isolation):
+    topic, (broker,) = marked(cluster), cluster.brokers
+    fill(cluster, topic, 0, copied(0), gap_batch(1, end))
+    stored = log_content(broker, topic, 0)
+    assert position_at_the_end(cluster, topic, isolation) == ([0], end)
+    set_origin(cluster, topic, Origin(ORIGIN_ID, (2,), new_starts=(end,) if end > 2 else ()))
+    assert position_at_the_end(cluster, topic, isolation) == ([0], end)
+    assert log_content(broker, topic, 0) == stored
+    assert wire.produce(broker, topic, wire.batch([b"new"])).base_offset == end
+    assert position_at_the_end(cluster, topic, isolation) == ([0, end], end + 1)
+
+
+def test_only_consumers_that_hide_it_get_the_control_record(cluster):
+    topic, (broker,) = marked(cluster), cluster.brokers
+    fill(cluster, topic, 0, copied(0), gap_batch(1, 4))
+
+    def batches(offset=0, **options):
+        found = iter_batches(wire.fetch(broker, topic, offset, **options).records)
+        return [(it.base_offset, it.next_offset, it.is_control, it.partition_leader_epoch) for it in found]
+
+    stored, closed = [(0, 1, False, 0), (1, 4, False, 0)], [(0, 1, False, 0), (1, 3, False, 0), (3, 4, True, 0)]
+    assert batches(version=12) == stored, "the copier needs a topic that it fills as it is"
+    set_origin(cluster, topic, Origin(ORIGIN_ID, (4,)))
+    assert batches(version=4) == batches(version=11) == batches(version=12) == closed
+    assert batches(3) == closed[1:]
+    assert batches(version=10) == batches(replica_id=-2) == stored
+
+
+def test_a_record_that_ends_like_a_gap_batch_is_served_as_it_is(cluster):
+    topic, (broker,) = marked(cluster), cluster.brokers
+    builder = BatchBuilder()
+    builder.append(wire.now_ms(), None, None, [("header", gap_batch(0, 1))])
+    fill(cluster, topic, 0, bytes(builder.build()))
+    assert bytes(wire.fetch(broker, topic, 0, version=11).records) == log_content(broker, topic, 0)
 
 
 def test_more_topics_than_fit_into_a_request_are_marked_and_read(cluster):

@@ -42,11 +42,11 @@ def start_request(topic, offset):
 
 
 def fetched_batches(broker, topic):
-    """All batches of partition 0, from its leader."""
+    """All batches of partition 0, as its leader stores them."""
     offset, end = (wire.list_offset(broker, topic, mark).offset for mark in (-2, -1))
     found = []
     while offset < end:
-        answer = wire.fetch(broker, topic, offset)
+        answer = wire.fetch(broker, topic, offset, replica_id=-2)
         assert not answer.error_code
         found += iter_batches(answer.records)
         offset = found[-1].next_offset

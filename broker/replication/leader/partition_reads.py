@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from odradek.broker.replication.availability import lock_for_read
 from odradek.broker.replication.leader.cold_reads import ColdRead, UnlockedRead
-from odradek.broker.replication.leader.gap_reads import offset_behind_gaps
+from odradek.broker.replication.leader.gap_reads import close_last_gap, offset_behind_gaps
 from odradek.broker.replication.leader.isr_changes import update_follower
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.replica.remote_tier import AwaitedRead, RemoteRead, RemoteTier, remote_tier_of
@@ -71,9 +71,10 @@ def read_records(
     `moved` is `to_check` of `update_follower`.
     Below the local log start offset the result may be an `AwaitedRead`. Raises `ApiError` or a log error.
     One that `defers` returns a `ColdRead` if the records have to be checked first. Up to `copy_bytes` may be bytes.
+    Without `passes_gaps`, the empty batches of a copy come as they are stored; see `gap_reads.py`.
     """
     _, offset, follower_start, _, leader_epoch, last_fetched_epoch = data
-    isolation, unlocked = params.isolation, None
+    isolation, unlocked, has_rolled = params.isolation, None, False
     if not partition.replica.is_leader:
         # A stale client is refused without the lock, which a follower holds while it truncates.
         partition.local_log(leader_epoch, require_leader=requires_leader(params, data))
@@ -100,6 +101,7 @@ def read_records(
                 place = kept
             else:
                 size = max_bytes if max_bytes > 0 else 0
+                has_rolled = not log.active_segment.size
                 if (info := log.read(offset, size, isolation, min_one_message, not defers)) is MUST_WAIT:
                     unlocked = UnlockedRead(partition, log, result)
                 else:
@@ -118,12 +120,14 @@ def read_records(
             update_follower(
                 partition, follower, place, follower_start, fetch_time_ms, leader_end, params.replica_epoch, log, moved
             )
-    while log.env.copies and passes_gaps:
-        if (behind := offset_behind_gaps(log, offset, result, params, max_bytes)) is None:
-            break
-        result.release()
-        offset, later = behind, data._replace(fetch_offset=behind, last_fetched_epoch=-1)
-        result = read_records(partition, params, later, max_bytes, min_one_message, 0, False, None, defers, 0, False)
+    if (log.env.copies or has_rolled) and passes_gaps:
+        while (behind := offset_behind_gaps(log, offset, result, params, max_bytes)) is not None:
+            result.release()
+            offset, later = behind, data._replace(fetch_offset=behind, last_fetched_epoch=-1)
+            result = read_records(
+                partition, params, later, max_bytes, min_one_message, 0, False, None, defers, 0, False
+            )
+        close_last_gap(log, result, params, has_rolled)
     return result
 
 
@@ -188,7 +192,7 @@ def _read_remote(
     found = remote_tier_of(partition.environment.remote_tier).read(log, wanted)
     if isinstance(found, int):
         local = data._replace(fetch_offset=found)
-        return read_records(partition, params, local, max_bytes, min_one_message, 0, False, None, defers)
+        return read_records(partition, params, local, max_bytes, min_one_message, 0, False, None, defers, 0, False)
     if isinstance(found, AwaitedRead):
         if not found.error:
             found.high_watermark, found.last_stable_offset = result.high_watermark, result.last_stable_offset

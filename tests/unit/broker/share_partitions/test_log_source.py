@@ -90,7 +90,7 @@ def test_a_batch_with_a_changed_attribute_is_neither_skipped_nor_delivered(tmp_p
     append(log, b"first")
     append(log, b"second")
 
-    def read_records(*_):
+    def read_records(*_, **_named):
         info = log.read(0, 1000)
         found = LogReadResult(ErrorCode.NONE)
         found.records, found.size, found.fetch_offset_metadata = (
@@ -114,7 +114,7 @@ def test_a_fetch_that_continues_the_last_read_gets_what_its_own_read_would(tmp_p
     random, harness, reads = Random(seed), Harness(tmp_path, LogConfig()), []
     log = harness.open()
 
-    def read_records(partition, params, wanted, size, is_first, *_):
+    def read_records(partition, params, wanted, size, is_first, *_, **_named):
         reads.append(partition)
         found = LogReadResult(ErrorCode.NONE)
         found.records = log.read(wanted.fetch_offset, size, min_one_message=is_first).records
@@ -156,7 +156,7 @@ def test_a_fetch_that_continues_the_last_read_gets_what_its_own_read_would(tmp_p
 def cold_partition(backlog, queued, monkeypatch):
     """Its reads that would wait go to `queued`. They count as the reader's while that is not empty."""
 
-    def read_records(_partition, _params, wanted, size, is_first, *rest):
+    def read_records(_partition, _params, wanted, size, is_first, *rest, **_named):
         info = backlog.log.read(wanted.fetch_offset, size, min_one_message=is_first, may_wait=not rest[-1])
         if info is MUST_WAIT:
             if not queued:
@@ -195,7 +195,7 @@ def test_groups_that_displace_each_others_checks_cause_few_more_than_they_are_se
 def test_a_fetch_that_returns_late_has_its_records_prepared_again(tmp_path, monkeypatch, passed_ms, is_served):
     backlog, queued = Backlog(tmp_path, monkeypatch), []
 
-    def read_records(_partition, _params, wanted, size, is_first, *rest):
+    def read_records(_partition, _params, wanted, size, is_first, *rest, **_named):
         if rest[-1] and not queued:
             return ColdRead(SimpleNamespace(submit=lambda lane, work: queued.append(work)))
         found = LogReadResult(ErrorCode.NONE)
