@@ -71,10 +71,15 @@ a list of objects, and `cluster` and `bench` print one object. Streaming command
 print each object as a line of JSON or a YAML document. Sizes and times are plain numbers, and unknown values are null.
 In every format, an [error](errors.md) is one line on standard error. The `schemas` commands take `-o` for `--output`.
 
-## Durations
+## Durations, sizes and times
 
-An option that takes a `DURATION` accepts a number in the option's unit, or a value such as `500ms`, `90s`, `1h30m`,
-`7d` or `PT1H`. So do configs that end in `.ms` in `topics` and `configs set`: `retention.ms=7d`.
+An option that takes a `DURATION` accepts a number in the option's unit, or a value such as `500ms`, `1h30m`, `14d`,
+`'2 minutes'` or `PT1H`, which is rounded up to that unit. A `SIZE` is a number of bytes, or a value such as `50MB`
+(powers of 1,000), `64MiB` or `64m` (powers of 1,024). Spark's options read `MB` as `MiB`, as Spark does. Configs that
+end in `.ms` or `.bytes` take the same values in `topics`, `configs set` and cluster files: `retention.ms=7d`.
+
+A `TIME` is a duration before now, a number of milliseconds since 1970, or a date such as `2026-01-31T12:00+01:00` or
+`'2026-01-31 11:00:00 UTC'`. A date without a zone is in UTC, except that `backup restore` refuses it.
 
 ## Exit codes
 

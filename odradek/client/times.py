@@ -11,18 +11,43 @@ from odradek.client.errors import CommandError
 MAX_MS = 2**63 - 1
 
 _UNIT_MS = {"w": 604_800_000, "d": 86_400_000, "h": 3_600_000, "m": 60_000, "s": 1000, "ms": 1}
-_PART = re.compile(r"([0-9]{1,18}(?:\.[0-9]{1,9})?)(ms|[wdhms])")
-_ISO_DURATION = re.compile(r"P([0-9]+D)?(?:T(?=[0-9])([0-9]+H)?([0-9]+M)?([0-9.]+S)?)?")
+_WORDS = {
+    "week": "w",
+    "day": "d",
+    "hour": "h",
+    "minute": "m",
+    "min": "m",
+    "second": "s",
+    "sec": "s",
+    "millisecond": "ms",
+}
+_MS_OF: dict[str, float] = {
+    **_UNIT_MS,
+    **{word + plural: _UNIT_MS[unit] for word, unit in _WORDS.items() for plural in ("", "s")},
+    **dict.fromkeys(("us", "microsecond", "microseconds"), 0.001),
+}
+_PART = re.compile(r"([0-9]{1,18}(?:\.[0-9]{1,9})?) *([a-z]+) *")
+_ISO_DURATION = re.compile(r"P([0-9]+D)?(?:T(?=[0-9])([0-9]+H)?([0-9]+M)?([0-9.]+S)?)?", re.IGNORECASE)
+_DATETIME = re.compile(
+    r"""(?P<date>\d{4}-?(?:\d\d-?\d\d|W\d\d(?:-?\d)?))
+    (?:[^\d+-](?P<time>\d\d(?::?\d\d(?::?\d\d(?:[.,]\d+)?)?)?)|(?![+-]))
+    \ ?(?P<zone>Z|UTC|GMT|(?:UTC|GMT)?(?P<offset>[+-]\d\d(?::?\d\d){0,2}))?""",
+    re.VERBOSE | re.ASCII,
+)
+"""`fromisoformat` alone reads `01.30` as a fraction of a second, and the zone of `2026-01-31+01:00` as its time."""
+_PLAUSIBLE_MS = range(946_684_800_000, 253_402_300_800_000)
+"""The years from 2000 to 9999."""
 
 
 def parse_duration(text: str) -> int | None:
-    """Milliseconds of `90s`, `1h30m` or ISO 8601's `PT1H30M`. None for other text."""
+    """Milliseconds of `90s`, `1h30m`, `2 minutes` or ISO 8601's `PT1H30M`. None for other text."""
+    text = text.strip()
     if iso := _ISO_DURATION.fullmatch(text):
         text = "".join(iso.groups("")).lower()
     parts = _PART.findall(text)
-    if not parts or "".join(number + unit for number, unit in parts) != text:
+    if not parts or _PART.sub("", text) or any(unit not in _MS_OF for _, unit in parts):
         return None
-    milliseconds = round(sum(float(number) * _UNIT_MS[unit] for number, unit in parts))
+    milliseconds = round(sum(float(number) * _MS_OF[unit] for number, unit in parts))
     return milliseconds if milliseconds <= MAX_MS else None
 
 
@@ -41,17 +66,12 @@ def rounded_duration_text(milliseconds: int) -> str:
     return f"{milliseconds // 1000}s"
 
 
-def config_value(key: str, text: str) -> str:
-    """The value to send to a broker: for a key that ends in `.ms`, a duration such as `1h` becomes milliseconds."""
-    milliseconds = parse_duration(text.strip()) if key.endswith(".ms") else None
-    return text if milliseconds is None else str(milliseconds)
-
-
 def parse_datetime(text: str) -> int | None:
-    """Milliseconds since 1970 of an ISO 8601 time, which is UTC without a zone. None for other text."""
+    """Milliseconds since 1970 of an ISO 8601 time, which may end with `UTC`, and is UTC without a zone. Else None."""
     with contextlib.suppress(ValueError, OverflowError):
-        moment = datetime.fromisoformat(text)
-        return round((moment if moment.tzinfo else moment.replace(tzinfo=UTC)).timestamp() * 1000)
+        if found := _DATETIME.fullmatch(text.strip()):
+            moment = datetime.fromisoformat(f"{found['date']}T{found['time'] or '00'}{found['offset'] or 'Z'}")
+            return round(moment.timestamp() * 1000)
     return None
 
 
@@ -75,6 +95,19 @@ def timestamp_ms(text: str, option: str, now_ms: int | None = None) -> int:
     milliseconds = int(text) if re.fullmatch("[0-9]{1,19}", text) else parse_datetime(text)
     if milliseconds is None or not 0 <= milliseconds <= MAX_MS:
         duration = "" if now_ms is None else "a duration such as 10m, "
-        forms = f"{duration}milliseconds since 1970 or a time such as 2026-01-31T12:00:00"
+        forms = f"{duration}milliseconds since 1970 or a time such as 2026-01-31T12:00:00Z"
         raise CommandError(f"{option} {text!r} is not {forms}", exit_code=2)
+    return milliseconds
+
+
+def cutoff_ms(text: str, option: str, now_ms: int) -> int:
+    """`timestamp_ms` where a misread time loses records: a date needs a zone, and the year must be 2000 or later."""
+    milliseconds = timestamp_ms(text, option, now_ms)
+    if milliseconds not in _PLAUSIBLE_MS:
+        forms = "a number counts milliseconds since 1970, and a date is written as 2026-01-31T12:00Z"
+        raise CommandError(f"{option} {text!r} is not in the years from 2000 to 9999; {forms}", exit_code=2)
+    if (found := _DATETIME.fullmatch(text.strip())) and not found["zone"] and not text.isdigit():
+        example = f"{found['date']}T{found['time'] or '00:00'}"
+        cure = f"write {example}Z for UTC, or add the offset of your local time, as in {example}+01:00"
+        raise CommandError(f"{option} {text!r} has no time zone; {cure}", exit_code=2)
     return milliseconds

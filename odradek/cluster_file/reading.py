@@ -8,9 +8,9 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from odradek.client.admin.acls import EVERYBODY
+from odradek.client.admin.configs import config_value
 from odradek.client.admin.quotas import DEFAULT_ENTITY, ENTITY_TYPES
 from odradek.client.errors import CommandError
-from odradek.client.times import config_value
 from odradek.cluster_file.documents import Written, documents
 from odradek.cluster_file.grammar import FILE, LEVEL, MECHANISM, RIGHTS, SCHEMA_TYPE
 from odradek.cluster_file.model import (

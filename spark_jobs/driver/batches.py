@@ -20,7 +20,7 @@ from odradek.spark_jobs.connector.patches.jvm_log import mute
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
 from odradek.spark_jobs.driver.session import Files, is_connect, say
 from odradek.spark_jobs.options.checks import OptionError
-from odradek.spark_jobs.options.read import LATEST, Partition, ReadOptions
+from odradek.spark_jobs.options.read import LATEST, Partition, ReadOptions, duration_ms
 from odradek.timer.clock import SystemClock, pause
 
 Write = Callable[[Any, int], Mapping[str, int]]
@@ -54,21 +54,14 @@ def with_defaults(options: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def waking(spark: Any, options: Mapping[str, str], every: str | None) -> dict[str, str]:
-    """Add a job's interval, written as for Spark's triggers, to the source's options. Raises click.UsageError.
+def waking(options: Mapping[str, str], every: str | None) -> dict[str, str]:
+    """Add a job's interval to the source's options. Raises OptionError.
 
     A trigger with that interval would run only one limited batch in each, and so fall behind.
     """
-    from pyspark.sql import functions as f
-    from pyspark.sql.types import CalendarIntervalType
-
     if every is None:
         return dict(options)
-    later = f.timestamp_seconds(f.lit(0)) + f.lit(every).try_cast(CalendarIntervalType())
-    interval_ms = spark.range(1).select(f.unix_millis(later)).first()[0]
-    if interval_ms is None or interval_ms < 0:
-        raise click.UsageError(f"--every is {every!r}; expected an interval such as '30 seconds' or '1 minute'")
-    return {**options, "odradek.wake.interval.ms": str(interval_ms)}
+    return {**options, "odradek.wake.interval.ms": str(duration_ms(every, "--every"))}
 
 
 class _Counting:
@@ -118,7 +111,7 @@ def run_batches(
     """
     from odradek.spark_jobs.spark_versions import HAS_ADMISSION_CONTROL
 
-    options = waking(spark, with_defaults(source_options), every)
+    options = waking(with_defaults(source_options), every)
     read = ReadOptions.parse(options, streaming=True)
     await_open_transactions(read, checkpoint.offsets())
     # Before Spark 4.2, availableNow runs a single batch, which may be the replay of an interrupted one.

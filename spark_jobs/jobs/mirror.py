@@ -25,6 +25,7 @@ from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.connector.copies import on_copies
 from odradek.spark_jobs.driver.batches import await_open_transactions, reported_errors, waking, with_defaults
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
+from odradek.spark_jobs.driver.intervals import interval
 from odradek.spark_jobs.driver.session import (
     SPLITTING,
     Files,
@@ -85,7 +86,7 @@ class Mirror:
                     "the source and the target are the same cluster; use --prefix to name the copies differently"
                 )
         options = with_defaults({**unsplit(self._source), "includeHeaders": "true"})
-        options = waking(self._spark, fit_mirror(self._spark, options, is_repeating=every is not None), every)
+        options = waking(fit_mirror(self._spark, options, is_repeating=every is not None), every)
         read = replace(ReadOptions.parse(options, streaming=True), rollback_advice=_ROLLBACK_ADVICE)
         if not self._checkpoint.rests_at(self.table.position):
             self._recover(read)
@@ -245,7 +246,12 @@ def run(mirror: Mirror, every: str | None) -> dict[str, Any]:
     default=BROKER_DEFAULT,
     help="Replication factor of created topics. Default: the target's default.replication.factor.",
 )
-@click.option("--every", metavar="INTERVAL", help="Keep running, and catch up at this interval, such as '10 seconds'.")
+@click.option(
+    "--every",
+    type=interval,
+    metavar="DURATION",
+    help="Keep running, and catch up at this interval, such as '10 seconds'.",
+)
 @kafka_options
 @spark_options
 def main(

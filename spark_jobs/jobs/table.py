@@ -21,6 +21,7 @@ from odradek.network.inputs.text_files import read_text
 from odradek.platform import needs_extra
 from odradek.spark_jobs.driver.batches import reported_errors, waking, with_defaults
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
+from odradek.spark_jobs.driver.intervals import interval
 from odradek.spark_jobs.driver.session import Files, Launch, kafka_options, pairs, spark_options, topic_options
 from odradek.spark_jobs.jobs.archive import TABLE_STATE
 from odradek.spark_jobs.jobs.backup.progress import STATE
@@ -95,7 +96,7 @@ def run(
     from odradek.spark_jobs.tables.writing.run import own_session, write_batches
     from odradek.spark_jobs.tables.writing.writer import BatchWriter
 
-    source_options = waking(spark, source_options, every)
+    source_options = waking(source_options, every)
     settings = _settings(kind, partition_by, properties or {}, retention)
     keyed = (keys or KeyOptions()).keyed(values, upsert, migrate)
     dead_letters = _check_options(source_options, dead_letter_topic)
@@ -284,7 +285,12 @@ def _values(
     metavar="TOPIC",
     help="Topic for rejected records. Default: stop at the first rejected record.",
 )
-@click.option("--every", metavar="INTERVAL", help="Keep running, and catch up at this interval, such as '1 minute'.")
+@click.option(
+    "--every",
+    type=interval,
+    metavar="DURATION",
+    help="Keep running, and catch up at this interval, such as '1 minute'.",
+)
 @click.option("--compact/--no-compact", default=True, help="Compact small files at the end and every 100 batches.")
 @click.option(
     "--retention",

@@ -14,6 +14,7 @@ from odradek.network.inputs.directories import checked_option
 from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.spark_jobs.driver.batches import await_open_transactions, waking
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
+from odradek.spark_jobs.driver.intervals import calendar_interval, interval
 from odradek.spark_jobs.driver.session import Files, Launch, kafka_options, say, spark_options
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.options.connection import connection_options
@@ -76,14 +77,33 @@ def start(frame: Any, sink_options: dict[str, str], *, mode: str, checkpoint: st
     callback=checked_option,
     help="Checkpoint directory for the query's offsets and state.",
 )
-@click.option("--window", default="1 minute", show_default=True, help="Window duration.")
-@click.option("--slide", help="Interval between the starts of sliding windows. Default: tumbling windows.")
 @click.option(
-    "--watermark", default="5 minutes", show_default=True, help="Maximum lateness of a record, in event time."
+    "--window", type=interval, metavar="DURATION", default="1 minute", show_default=True, help="Window duration."
+)
+@click.option(
+    "--slide",
+    type=interval,
+    metavar="DURATION",
+    help="Interval between the starts of sliding windows. Default: tumbling windows.",
+)
+@click.option(
+    "--watermark",
+    type=calendar_interval,
+    metavar="DURATION",
+    default="5 minutes",
+    show_default=True,
+    help="Maximum lateness of a record, in event time.",
 )
 @click.option("--by", default="key", show_default=True, help="SQL expression to group the records by.")
 @click.option("--mode", type=click.Choice(["update", "append"]), default="update", show_default=True)
-@click.option("--every", default="10 seconds", show_default=True, help="Catch up at this interval.")
+@click.option(
+    "--every",
+    type=interval,
+    metavar="DURATION",
+    default="10 seconds",
+    show_default=True,
+    help="Catch up at this interval.",
+)
 @click.option("--once", is_flag=True, help="Count the available records and exit.")
 @kafka_options
 @spark_options
@@ -109,7 +129,7 @@ def main(
     spark = open_for_topics(launch, "windowed-counts", source, endless=not once)
     position = Checkpoint(Files(spark, checkpoint), ".").offsets()
     await_open_transactions(ReadOptions.parse(source, streaming=True), position)
-    source = waking(spark, source, None if once else every)
+    source = waking(source, None if once else every)
     frame = counts(spark, source, window=window, slide=slide, watermark=watermark, by=by)
     target = {**connection_options(kafka), "topic": output}
     query = start(frame, target, mode=mode, checkpoint=checkpoint, once=once)

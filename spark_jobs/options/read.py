@@ -7,12 +7,14 @@ runs, with the option and the cure named.
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple
 
+from odradek.client.errors import CommandError
+from odradek.client.sizes import parse_size
+from odradek.client.times import parse_duration, timestamp_ms
 from odradek.network.client.security import ClientSecurity
 from odradek.network.inputs.java_regex import PatternError, compile_java
 from odradek.spark_jobs.options.checks import OptionError, check_names, count, is_number, positive
@@ -239,10 +241,9 @@ def _byte_size(given: Mapping[str, str], name: str) -> int | None:
     """A size as Spark writes it, such as ``64m`` or ``1gb``; a bare number is bytes."""
     if (text := given.get(name.lower())) is None:
         return None
-    match = re.fullmatch(r"0*([1-9][0-9]{0,18})([kmgt]?)b?", text.strip().lower())
-    if match is None:
+    if not (size := parse_size(text, kilobyte=1024)):
         raise OptionError(f"option {name} is {text!r}; expected a positive size such as 1000000, 512k, 64m or 1g")
-    return int(match[1]) << 10 * " kmgt".index(match[2] or " ")
+    return size
 
 
 def _records_per_task(given: Mapping[str, str]) -> int | None:
@@ -375,12 +376,10 @@ def _json_object(text: str, option: str, example: str) -> dict[str, object]:
 
 def _timestamp(text: str, option: str) -> int:
     try:
-        value = int(text.strip())
-    except ValueError:
-        value = -1
-    if value < 0:
-        raise OptionError(f"option {option} is {text!r}; expected milliseconds since 1970-01-01 UTC")
-    return value
+        return timestamp_ms(text.strip(), option)
+    except CommandError:
+        forms = "milliseconds since 1970-01-01 UTC, or a time such as 2026-01-31T12:00:00Z"
+        raise OptionError(f"option {option} is {text!r}; expected {forms}") from None
 
 
 def reads_committed(given: Mapping[str, str]) -> bool:
@@ -421,12 +420,9 @@ def flag(given: Mapping[str, str], name: str, default: bool) -> bool:
     raise OptionError(f"option {name} is {text!r}; expected true or false")
 
 
-_UNITS_MS = {"us": 0.001, "ms": 1, "s": 1000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
-
-
 def duration_ms(text: str, option: str) -> int:
-    """A Spark duration such as ``15m``, ``500ms`` or ``2h``; a bare number is milliseconds."""
-    match = re.fullmatch(r"\s*(\d+)\s*([a-z]*)\s*", text.lower())
-    if match is None or (match[2] and match[2] not in _UNITS_MS):
+    """A duration such as ``15m``, ``500ms`` or ``2h``; a bare number is milliseconds. Raises OptionError."""
+    milliseconds = int(text) if is_number(text.strip()) else parse_duration(text.lower())
+    if milliseconds is None:
         raise OptionError(f"option {option} is {text!r}; expected a duration such as 500ms, 30s or 15m")
-    return int(int(match[1]) * _UNITS_MS[match[2] or "ms"])
+    return milliseconds

@@ -312,15 +312,15 @@ def test_offsets_without_a_good_copy_are_given_up(new_orders):
 
 def test_a_consumer_reaches_the_end_of_a_log_whose_last_offset_is_given_up(new_orders):
     orders = new_orders()
-    orders.write(1)
     with orders.consumer() as consumer:
-        assert not wire.produce(orders.brokers[1], TOPIC, wire.batch([b"lost"])).error_code
+        for value in (b"kept", b"lost"):
+            assert not wire.produce(orders.brokers[1], TOPIC, wire.batch([value])).error_code
         for number in range(3):
             flip(orders.files("*.log", number)[-1], -3)
         assert orders.command("log", "scrub").code == 0
         eventually(lambda: orders.command("log", "give-up", "orders:0", "--json").json, ignoring=(ValueError,))
         consumer.assign([position := TopicPartition(TOPIC, 0, 0)])
-        eventually(lambda: not consumer.poll(0.1) and consumer.position([position])[0].offset == 6, "the end")
+        eventually(lambda: not consumer.poll(0.1) and consumer.position([position])[0].offset == 2, "the end")
 
 
 def test_a_follower_serves_a_repair_with_cluster_action_alone(new_orders):

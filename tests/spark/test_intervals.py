@@ -50,7 +50,7 @@ def test_a_mirror(spark, cluster, source, tmp_path):
 
 
 def test_windowed_counts_wake_again(spark, cluster, source, tmp_path):
-    output, options = make_topic(cluster, 1), waking(spark, source | {"startingOffsets": "earliest"}, "2 seconds")
+    output, options = make_topic(cluster, 1), waking(source | {"startingOffsets": "earliest"}, "2 seconds")
     frame = windowed_counts.counts(spark, options, window="1 day", slide=None, watermark="1 day", by="topic")
     sink = {"kafka.bootstrap.servers": cluster.bootstrap, "topic": output}
     query = windowed_counts.start(frame, sink, mode="update", checkpoint=str(tmp_path), once=False)

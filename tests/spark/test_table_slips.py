@@ -179,7 +179,7 @@ def test_a_continuous_job_works_off_its_backlog_before_it_sleeps(job, kind, clus
 def test_a_backlog_in_steps_with_a_group_and_little_copying(job, kind, cluster, tmp_path):
     topic, path = make_topic(cluster, 1), tmp_path / ("history" if kind == "iceberg" else "50%41 [x]")
     command = table_command(cluster, kind, path, topic, "--option", f"odradek.group.id={topic}")
-    assert "--every is 'often'" in job.fail(*command, "--every", "often")
+    assert "'often' is not a duration" in job.fail(*command, "--every", "often")
     send(cluster, topic, [Record(None, b"%d" % n) for n in range(5)])
     result = job.run(*command, "--option", "maxOffsetsPerTrigger=1")
     assert result == {"batches": 5, "records": 5, "dead_letters": 0, "files_compacted": 4}

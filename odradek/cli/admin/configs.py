@@ -26,11 +26,11 @@ from odradek.cli.connection.client import bootstrap_option, cluster, instead_of_
 from odradek.cli.terminal.config_texts import add_config, key_value, properties
 from odradek.cli.terminal.output import line, listing, say, warn
 from odradek.cli.terminal.table import escaped
+from odradek.client.admin.configs import config_value
 from odradek.client.errors import CommandError
 from odradek.client.groups.listing import configured_groups
 from odradek.client.placement.machines import ask_machines, machine_of, named
 from odradek.client.refusals import check_code
-from odradek.client.times import config_value
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.messages.list_client_metrics_resources import ListClientMetricsResourcesRequest
 

@@ -14,14 +14,13 @@ from odradek.cli.replicas.factor_changes import FactorChanger
 from odradek.cli.replicas.reassign import ignore_space_option, throttle_option
 from odradek.cli.replicas.reassignment_files import by_topic
 from odradek.cli.terminal.output import say, warn
-from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, alter_configs, describe_configs
+from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, alter_configs, config_value, describe_configs
 from odradek.client.admin.tier_sizes import TierSizes, tier_sizes
 from odradek.client.admin.topics import BROKER_DEFAULT, add_partitions, create_topic, delete_topics
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.placement.replicas import Ongoing, ongoing
 from odradek.client.refusals import check_code
-from odradek.client.times import config_value
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata, TopicMetadata

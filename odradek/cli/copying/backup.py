@@ -25,6 +25,7 @@ from odradek.cli.copying.places import (
 from odradek.cli.copying.restore import restore
 from odradek.cli.schemas.registry_options import given
 from odradek.cli.terminal.copy_progress import copy_progress, throttle_option
+from odradek.cli.terminal.option_types import Days
 from odradek.cli.terminal.output import note, output_option, rows, say, warn
 from odradek.cli.terminal.progress import ByteProgress
 from odradek.client.admin.topics import REGISTRY_TOPICS
@@ -42,7 +43,7 @@ from odradek.platform.chance import Chance, SystemChance
 from odradek.reporting.plurals import counted
 
 _OWNER_ONLY = 0o077
-_DAYS = click.IntRange(0, 36_500)
+_DAYS = Days(0, 36_500)
 
 
 @click.group("backup")

@@ -12,6 +12,7 @@ from typing import Any
 import click
 
 from odradek.cli.log.decoders import offsets_decoder, share_state_decoder, transaction_log_decoder
+from odradek.cli.terminal.option_types import Bytes
 from odradek.cli.terminal.output import is_for_people, item, line, output_option
 from odradek.client.errors import CommandError
 from odradek.log.errors import LogError
@@ -55,7 +56,7 @@ class _LogPath(click.Path):
 @click.option("--skip-record-metadata", is_flag=True, help="Show only the key and payload of each record.")
 @click.option("--index-sanity-check", is_flag=True, help="Run only the index checks that a broker runs at startup.")
 @click.option("--verify-index-only", is_flag=True, help="Show only the index entries that do not match the log.")
-@click.option("--max-bytes", type=click.IntRange(0), help="Read at most this many bytes of each .log file.")
+@click.option("--max-bytes", type=Bytes(0), help="Read at most this many bytes of each .log file.")
 @output_option
 def dump(
     files: tuple[Path, ...],

@@ -11,7 +11,7 @@ from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.records.bench_loads import ConsumeLoad, ProduceLoad
 from odradek.cli.records.sender import CODECS
 from odradek.cli.terminal.config_texts import add_config
-from odradek.cli.terminal.option_types import Milliseconds, Seconds
+from odradek.cli.terminal.option_types import Bytes, Milliseconds, Seconds
 from odradek.cli.terminal.output import document, line
 from odradek.client.errors import CommandError
 from odradek.network.client.connection_pool import CONNECTIONS_PER_BROKER
@@ -61,8 +61,7 @@ def command() -> None:
     "--record-size",
     default=1_000,
     show_default=True,
-    type=click.IntRange(1, 1_000_000),
-    metavar="BYTES",
+    type=Bytes(1, 1_000_000),
     help="Size of each value in bytes.",
 )
 @click.option(
@@ -185,8 +184,7 @@ def _producer_settings(props: tuple[str, ...]) -> dict[str, str]:
     "--fetch-size",
     default=1_048_576,
     show_default=True,
-    type=click.IntRange(1),
-    metavar="BYTES",
+    type=Bytes(1),
     help="Maximum bytes for each partition in a fetch.",
 )
 @click.option("--from-latest", is_flag=True, help="Start at the end of each partition instead of the beginning.")

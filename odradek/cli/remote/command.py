@@ -20,9 +20,9 @@ from odradek.cli.terminal.config_texts import key_value
 from odradek.cli.terminal.option_types import Seconds
 from odradek.cli.terminal.output import is_for_people, item, note, output_option, rows, warn
 from odradek.cli.terminal.progress import ByteProgress
+from odradek.client.admin.configs import config_value
 from odradek.client.admin.topics import BROKER_DEFAULT
 from odradek.client.errors import CommandError
-from odradek.client.times import config_value
 from odradek.log.remote.store.interface import Store
 from odradek.log.remote.store.layout import PRESENCE, Place, clusters, id_text
 from odradek.log.remote.store.opening import SETTING

@@ -25,6 +25,7 @@ from odradek.cli.replicas.reassignment_files import (
 )
 from odradek.cli.replicas.reassignments import Watch, current_replicas, settled_replicas, submit, wait_until_done
 from odradek.cli.replicas.sizes import largest_sizes
+from odradek.cli.terminal.option_types import Bytes
 from odradek.cli.terminal.output import FORMS, line, note, say, warn
 from odradek.cli.terminal.progress import ByteProgress
 from odradek.client.errors import CommandError
@@ -45,8 +46,7 @@ DIRECTORIES_MS = 3_600_000
 
 throttle_option = click.option(
     "--throttle",
-    type=click.IntRange(1),
-    metavar="BYTES/S",
+    type=Bytes(1),
     help="Limit each broker's replication traffic for the move, in bytes per second.",
 )
 ignore_space_option = click.option(
@@ -154,8 +154,7 @@ def generate(
 @click.option(
     "--replica-alter-log-dirs-throttle",
     "log_dirs_throttle",
-    type=click.IntRange(1),
-    metavar="BYTES/S",
+    type=Bytes(1),
     help="Limit the copying between a broker's log directories, in bytes per second.",
 )
 @click.option(

@@ -8,6 +8,7 @@ import click
 
 from odradek.cli.servers.dev_events import directory_of
 from odradek.cli.servers.dev_running import port_option
+from odradek.cli.terminal.option_types import seconds
 from odradek.cli.terminal.output import output_option, rows, say
 from odradek.client.errors import CommandError
 from odradek.dev.discovery.channel import ask_supervisor
@@ -25,7 +26,7 @@ def faults() -> None:
 @click.option(
     "--error", metavar="NAME", help="Respond with this error, such as NOT_ENOUGH_REPLICAS, or 503 for the registry."
 )
-@click.option("--delay", type=float, metavar="SECONDS", help="Wait so long first.")
+@click.option("--delay", type=seconds, metavar="DURATION", help="Wait so many seconds first.")
 @click.option("--disconnect", is_flag=True, help="Close the connection instead of responding.")
 @click.option("--applied", is_flag=True, help="Carry out the request, so that only its response fails.")
 @click.option("--times", type=click.IntRange(1), help="Number of requests to hit.  [default: 1]")

@@ -11,14 +11,13 @@ from rich.console import Console
 from rich.filesize import decimal
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
+from odradek.cli.terminal.option_types import Bytes
 from odradek.copying.copier.rounds import CopyProgress
 from odradek.timer.clock import Clock
 
 _LINE_MS = 5_000
 
-throttle_option = click.option(
-    "--throttle", type=click.IntRange(1), metavar="BYTES/S", help="Copy at most this many bytes per second."
-)
+throttle_option = click.option("--throttle", type=Bytes(1), help="Copy at most this many bytes per second.")
 
 
 @contextmanager

@@ -7,6 +7,7 @@ from typing import Any
 
 import click
 
+from odradek.client.sizes import parse_size
 from odradek.client.times import MAX_MS, parse_duration
 
 MAX_TIMEOUT_MS = 2**31 - 1
@@ -45,7 +46,7 @@ class Milliseconds(click.IntRange):
         try:
             number = int(value)
         except ValueError:
-            milliseconds = parse_duration(value.strip())
+            milliseconds = parse_duration(value)
             if milliseconds is None:
                 self.fail(f"{value!r} is not a number of {self.unit} or a duration such as 90s or 1h30m", param, ctx)
             number = -(-milliseconds // self.unit_ms)
@@ -59,3 +60,31 @@ class Seconds(Milliseconds):
 
     unit = "seconds"
     unit_ms = 1000
+
+
+class Days(Milliseconds):
+    """A number of days, or a duration, which is rounded up to whole days."""
+
+    unit = "days"
+    unit_ms = 86_400_000
+
+
+class Bytes(click.IntRange):
+    """A number of bytes, or a size such as `50MB` or `64MiB`. Takes the bounds of `click.IntRange`."""
+
+    name = "size"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        try:
+            size: int | None = int(value)
+        except ValueError:
+            size = parse_size(value)
+        if size is None:
+            self.fail(f"{value!r} is not a number of bytes or a size such as 50MB or 64MiB", param, ctx)
+        return super().convert(size, param, ctx)
+
+
+def seconds(text: str) -> float:
+    """The type of an option that takes seconds with a fraction, or a duration."""
+    milliseconds = parse_duration(text)
+    return float(text) if milliseconds is None else milliseconds / 1000

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from odradek.client.sizes import parse_size
+from odradek.client.times import parse_duration
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
@@ -84,3 +86,10 @@ def _call(client: ClusterClient, kind: int, name: str, request: Request, timeout
     if kind in (BROKER_RESOURCE, LOGGER_RESOURCE) and name:
         return client.call_broker(int(name), request, timeout_ms)
     return client.call_any(request, timeout_ms)
+
+
+def config_value(key: str, text: str) -> str:
+    """The value to send to a broker. A key that ends in `.ms` or `.bytes` may have a value such as `1h` or `64MiB`."""
+    parse = {"ms": parse_duration, "bytes": parse_size}.get(key.rpartition(".")[2])
+    number = None if parse is None else parse(text)
+    return text if number is None else str(number)

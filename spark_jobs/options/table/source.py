@@ -38,7 +38,7 @@ SOURCE = [
         "startingTimestamp",
         "RS",
         "none",
-        "Starts each partition at its first record at or after this time, in ms since the epoch. Overrides "
+        "Starts each partition at its first record at or after this time, in epoch ms or ISO 8601. Overrides "
         "`startingOffsetsByTimestamp` and `startingOffsets`.",
     ),
     same(
@@ -67,7 +67,7 @@ SOURCE = [
         "endingTimestamp",
         "R",
         "latest",
-        "Stops each partition before its first record at or after this time, in ms since the epoch. Overrides "
+        "Stops each partition before its first record at or after this time, in epoch ms or ISO 8601. Overrides "
         "`endingOffsetsByTimestamp` and `endingOffsets`.",
     ),
     same(

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 import click
 
+from odradek.client.times import parse_duration
 from odradek.spark_jobs.tables.formats.iceberg_table import STAGING
 from odradek.spark_jobs.tables.formats.partitioning import Part, parse_levels
 from odradek.spark_jobs.tables.formats.table import Table
 from odradek.spark_jobs.tables.jars.selection import DELTA
 
 _DELTA_RETENTION, _ICEBERG_RETENTION = "delta.deletedFileRetentionDuration", "history.expire.max-snapshot-age-ms"
-_HOURS = {"h": 1, "d": 24, "w": 168}
 _HOUR_MS = 3_600_000
 # Spark takes these for clauses of CREATE TABLE, and does not store them as properties.
 _RESERVED = frozenset({"collation", "comment", "external", "location", "owner", "path", "provider"})
@@ -76,10 +75,10 @@ class Settings:
 
 
 def _retention(kind: str, text: str) -> dict[str, str]:
-    found = re.fullmatch(r"([0-9]{1,5})([hd])", text.strip())
-    if found is None:
+    milliseconds = parse_duration(text)
+    if milliseconds is None or milliseconds % _HOUR_MS:
         raise click.UsageError(f"--retention is {text!r}; expected hours or days, such as 12h or 7d")
-    hours = int(found[1]) * _HOURS[found[2]]
+    hours = milliseconds // _HOUR_MS
     return (
         {_DELTA_RETENTION: f"interval {hours} hours"} if kind == DELTA else {_ICEBERG_RETENTION: str(hours * _HOUR_MS)}
     )
@@ -87,11 +86,11 @@ def _retention(kind: str, text: str) -> dict[str, str]:
 
 def retention_ms(properties: Mapping[str, str]) -> int | None:
     """The retention in a table's properties, if it has the form that ``--retention`` gives it."""
-    hours, millis = _comparable(properties.get(_DELTA_RETENTION, "")), properties.get(_ICEBERG_RETENTION, "")
-    return hours * _HOUR_MS if isinstance(hours, int) else int(millis) if millis.isdigit() else None
+    delta, iceberg = _comparable(properties.get(_DELTA_RETENTION, "")), properties.get(_ICEBERG_RETENTION, "")
+    return delta if isinstance(delta, int) else int(iceberg) if iceberg.isdigit() else None
 
 
 def _comparable(value: str) -> str | int:
-    """The hours of an interval, however it is written; any other value as it is."""
-    found = re.fullmatch(r"(?:interval +)?([0-9]+) +(hour|day|week)s?", value.strip().lower())
-    return value if found is None else int(found[1]) * _HOURS[found[2][0]]
+    """The milliseconds of an interval, however it is written; any other value as it is."""
+    milliseconds = parse_duration(value.strip().lower().removeprefix("interval "))
+    return value if milliseconds is None else milliseconds

@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.client.errors import CommandError
-from odradek.client.times import parse_duration, timestamp_ms
+from odradek.client.times import cutoff_ms, parse_datetime, parse_duration, timestamp_ms
 
 
 @pytest.mark.parametrize(
@@ -16,13 +16,21 @@ from odradek.client.times import parse_duration, timestamp_ms
         ("1w2d", 777_600_000),
         ("P1DT2H30M", 95_400_000),
         ("PT0.25S", 250),
+        ("14d", 1_209_600_000),
+        ("2 h", 7_200_000),
+        ("15min", 900_000),
+        ("1 hour 30 minutes", 5_400_000),
+        ("100 milliseconds", 100),
+        ("2000us", 2),
     ],
 )
 def test_durations(text, milliseconds):
     assert parse_duration(text) == milliseconds
 
 
-@pytest.mark.parametrize("text", ["", "10", "m", "-1s", "1 h", "1M", "1hh", "P", "PT", "PT1..S", "9" * 18 + "w", "٣s"])
+@pytest.mark.parametrize(
+    "text", ["", "10", "m", "-1s", "1 month", "1M", "1 2h", "1hh", "P", "PT", "PT1..S", "9" * 18 + "w", "٣s"]
+)
 def test_what_is_no_duration(text):
     assert parse_duration(text) is None
 
@@ -39,3 +47,46 @@ def test_timestamps(text, milliseconds):
 def test_what_is_no_timestamp(text):
     with pytest.raises(CommandError, match="--timestamp"):
         timestamp_ms(text, "--timestamp")
+
+
+NOON_MS = 1_799_582_400_000  # of 2027-01-10, in UTC
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "2027-01-10T12:00Z",
+        "2027-01-10 12:00:00 UTC",
+        "2027-01-10 12:00:00,000 GMT",
+        "2027-01-10T13:00:00.000+01:00",
+        "2027-01-10 13:00:00 +0100",
+        "2027-01-10 13:00 UTC+01",
+        "2027-01-10 -12:00",
+        "20270110T1200Z",
+        "2027-W01-7T12Z",
+        str(NOON_MS),
+        "1h",
+    ],
+)
+def test_cutoffs(text):
+    assert cutoff_ms(text, "--until", now_ms=NOON_MS + 3_600_000) == NOON_MS
+
+
+@pytest.mark.parametrize("text", ["2027-01-10 12:00", "2027-01-10_12:00:00", "20270110T12"])
+def test_only_a_cutoff_needs_a_zone(text):
+    assert timestamp_ms(text, "--since") == NOON_MS
+    with pytest.raises(CommandError, match="has no time zone"):
+        cutoff_ms(text, "--until", NOON_MS)
+
+
+@pytest.mark.parametrize("text", [str(NOON_MS // 1000), "20270111", str(NOON_MS * 1000), "1999-12-31 UTC", "9999w"])
+def test_a_cutoff_in_another_age_is_refused(text):
+    with pytest.raises(CommandError, match="not in the years from 2000 to 9999"):
+        cutoff_ms(text, "--until", NOON_MS)
+
+
+@pytest.mark.parametrize(
+    "text", ["2027-01-10 01.30", "2027-01-10 01:30.5", "2027-01-10+01:00", "2027-01-10 12:00 CET", "2027-13-01"]
+)
+def test_a_time_that_could_be_misread_is_refused(text):
+    assert parse_datetime(text) is None

@@ -193,13 +193,13 @@ def test_an_idle_stream_and_a_single_batch_take_no_samples():
 
 
 @pytest.mark.parametrize(
-    ("text", "size"), [("1000", 1000), ("7b", 7), (" 512K", 2**19), ("64mb", 2**26), ("1g", 2**30)]
+    ("text", "size"), [("1000", 1000), ("7b", 7), (" 512K", 2**19), ("64mb", 2**26), ("1g", 2**30), ("64MiB", 2**26)]
 )
 def test_sizes_are_written_as_in_spark(text, size):
     assert read_options(streaming=True, maxBytesPerTrigger=text).max_bytes_per_trigger == size
 
 
-@pytest.mark.parametrize("text", ["0", "-1", "1.5g", "", "m", "1x"])
+@pytest.mark.parametrize("text", ["0", "-1", "1.5", "", "m", "1x"])
 def test_other_sizes_are_refused(text):
     with pytest.raises(OptionError, match="expected a positive size"):
         read_options(streaming=True, maxBytesPerTrigger=text)
