@@ -20,6 +20,7 @@ SHORT_FORMS = {
     "benchmarks.latency.catch_up": ["--megabytes 4 --rounds 1"],
     "benchmarks.throughput.backup": [f"{ONE_ROUND} --partitions 10"],
     "benchmarks.throughput.command_line": [ONE_ROUND],
+    "benchmarks.throughput.kept_runs": [ONE_ROUND],
     "benchmarks.throughput.migration": ["--quick --only 'large batches, 10 '"],
     "benchmarks.failures.crash": ["--targets odradek --roles leader"],
     "benchmarks.footprint.fresh_clusters": ["--quick --group"],

@@ -12,7 +12,7 @@ import threading
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field, replace
-from itertools import islice
+from itertools import islice, pairwise
 
 from odradek.client.errors import CommandError
 from odradek.client.times import time_text
@@ -135,6 +135,12 @@ def readable_runs(store: Store, entries: Iterable[RunEntry]) -> Iterator[tuple[R
         yield entry, run
 
 
+def described_runs(store: Store, entries: Iterable[RunEntry]) -> list[RunEntry]:
+    """Return those runs whose descriptions exist, without reading them. Raises `StoreError`."""
+    keys = set(store.keys(_RUNS))
+    return [each for each in entries if _run_key(each.number) in keys]
+
+
 def check_object(store: Store, key: str, data: Buffer, checksum: int) -> None:
     """Raise `Damaged` unless the content of an object has this CRC-32C."""
     if crc32c(data) != checksum:
@@ -201,9 +207,11 @@ class CatalogWriter:
             with suppress(NotFound, Damaged):
                 found = _read(self._store, _unfinished_key(*unfinished), unfinished[1]).topics
         last = {each.selection: each for each in self.catalog.runs if each.only is None}.values()
-        entries = sorted(last, key=lambda each: -each.number)
-        for _, run in readable_runs(self._store, (each for each in entries if not wanted <= found.keys())):
-            found = run.topics | found
+        for entry in sorted(last, key=lambda each: -each.number):
+            for _, run in readable_runs(self._store, () if wanted <= found.keys() else [entry]):
+                found = run.topics | found
+            if entry.is_whole:  # what it has selected and lacks begins afresh, on which `keep_only` relies
+                wanted = {name for name in wanted if name in found or name not in (entry.selection or ())}
         return SavedRun({name: found[name] for name in wanted & found.keys()})
 
     def save_progress(self, run: SavedRun) -> None:
@@ -229,11 +237,19 @@ class CatalogWriter:
     def keep_only(self, runs: Sequence[RunEntry]) -> None:
         """List only these runs, and delete all objects that none needs. Call it only after a `commit` without failures.
 
-        A later writer needs only what the catalog has listed since, and objects with its own number.
+        A later writer needs only what the catalog has listed since, and objects with its own number. A run that
+        directly follows a whole one of the same selection needs only its own files and those of that run, so it is
+        not read. The `runs` are in the order of their numbers.
         """
         self._change(replace(self.catalog, runs=tuple(runs)))
         needed = {_run_key(entry.number) for entry in runs}
-        for entry in runs:
+        unread = {
+            later.number
+            for earlier, later in pairwise(described_runs(self._store, runs[:-1]))
+            if earlier.is_whole and later.is_whole and earlier.selection is not None
+            if (earlier.number + 1, earlier.selection) == (later.number, later.selection)
+        }
+        for entry in (each for each in runs if each.number not in unread):
             try:
                 needed.update(file.key(partition) for partition, file in read_run(self._store, entry).files())
             except (NotFound, Damaged) as error:
@@ -245,7 +261,8 @@ class CatalogWriter:
             key
             for prefix in (_RUNS, _UNFINISHED, RECORDS)
             for key in self._store.keys(prefix)
-            if key not in needed and (match := _NUMBERED.fullmatch(key)) and int(match[1]) <= self.number
+            if key not in needed and (match := _NUMBERED.fullmatch(key))
+            if (number := int(match[1])) <= self.number and number not in unread
         )
         while keys := list(islice(unneeded, _DELETED_AT_ONCE)):
             self._store.delete(keys)

@@ -8,6 +8,8 @@
 | Any other | Deleted |
 
 The runs of other clusters stay, so that an empty replacement cannot push out those of the cluster that was lost.
+
+A run is compared with the next when that is new, and again before it is deleted. The runs in between are not read.
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 
 from odradek.client.times import time_text
-from odradek.copying.backup.catalog import RunEntry, readable_runs
+from odradek.copying.backup.catalog import RunEntry, described_runs, readable_runs
 from odradek.copying.backup.losses import find_losses
 from odradek.copying.backup.runs import SCHEMAS, SavedRun
 from odradek.log.remote.store.interface import Store
@@ -43,25 +45,25 @@ def decide(
     """
     last = max(runs, key=lambda each: each.number)
     own = sorted((each for each in runs if each.cluster_id == last.cluster_id), key=lambda each: -each.number)
+    kept = [it.number for it in described_runs(store, own) if it.is_whole and it.selection == last.selection][:count]
+    between = [each.number for each in own if kept[-1] < each.number < kept[1]] if len(kept) > 2 else []
     sizes: dict[int, dict[str, int]] = {}
 
     def described() -> Iterator[tuple[RunEntry, SavedRun]]:
-        for entry, run in readable_runs(store, own):
+        for entry, run in readable_runs(store, (each for each in own if each.number not in between)):
             sizes[entry.number] = dict.fromkeys(run.contents, 0) | {name: it.size for name, it in run.topics.items()}
             yield entry, run
 
     result, losses = Keeping(), {each.number: dict(each.losses) for each in own}
     for entry, name, what in find_losses(described(), existing):
-        if name not in entry.losses:
+        if name not in entry.losses and not (between and entry.number == kept[-1]):  # its next run is not read
             losses[entry.number][name] = now_ms
             until = f"at least until {time_text(now_ms + hold_ms)}"
             if hold_ms:
                 subject = "The schema registry" if name == SCHEMAS else f"Topic {name}"
                 result.notes.append(f"{subject} {what}. Run {entry.number} keeps its earlier records {until}.")
-    kept = [each.number for each in own if each.is_whole and each.selection == last.selection and each.number in sizes][
-        :count
-    ]
-    covered = {name for number in kept for name in sizes[number]}
+    kept = [number for number in kept if number in sizes or number in between]
+    covered = {name for number in kept for name in sizes.get(number, ())}
     for entry in sorted(runs, key=lambda each: each.number):
         entry = replace(entry, losses=losses.get(entry.number, entry.losses))
         topics = sizes.get(entry.number, {})

@@ -17,6 +17,7 @@ from odradek.copying.backup.checking import BackupCheck
 from odradek.copying.backup.files_source import FilesSource
 from odradek.copying.backup.files_target import FilesTarget
 from odradek.copying.backup.keeping import decide
+from odradek.copying.backup.runs import SavedRun
 from odradek.copying.copier.rounds import Copier
 from odradek.log.remote.store.interface import Damaged, StoreError
 from odradek.log.remote.store.opening import open_store
@@ -247,3 +248,27 @@ def test_nothing_is_written_without_a_readable_catalog(data, message):
     with pytest.raises(Damaged, match=message):
         writer_of(store)
     assert store.objects == before
+
+
+def test_a_run_reads_only_a_few_descriptions_and_deletes_what_no_run_needs():
+    store, source = MemoryStore(), source_of("a")
+    for _ in range(40):
+        (log := source.topics["a"][0]).append()
+        log.start = max(log.start, log.end - 5)
+        store.requests.clear()
+        back_up(store, source, keep=30)
+    assert sum(action == "get" and key.startswith("runs/") for action, key in store.requests) <= 8
+    runs = read_catalog(store)[0].runs
+    needed = {file.key(partition) for each in runs for partition, file in read_run(store, each).files()}
+    assert (len(runs), set(store.keys("records/"))) == (30, needed)
+
+
+def test_a_run_takes_no_file_that_the_whole_run_before_it_lacks():
+    """The login could not see the topic then, and a run of another selection has it."""
+    store, source = MemoryStore(), source_of("a")
+    run = read_run(store, back_up(store, source))
+    for topics, selected in ((run.topics, ["a"]), ({}, [])):
+        writer = writer_of(store)
+        writer.commit(SavedRun(topics, "topics: {}"), RunEntry(writer.number, 0, "c", 0, 0, 0, selected=selected))
+        writer.release()
+    assert writer_of(store).latest(["a"]).topics == {}

@@ -1,5 +1,6 @@
 """What is decided from the descriptions of runs: losses, what `--keep` deletes, and which run is restored."""
 
+import random
 from dataclasses import replace
 
 import pytest
@@ -201,3 +202,20 @@ def test_until_asks_only_about_a_loss_after_the_run_before_that_time():
     backup = Backup().add("a").add({"a": topic(topic_id=b"2")}).add({"a": topic(topic_id=b"2")})
     assert "has been created again since run 1" in backup.chosen("a", until_ms=FIRST + 1)
     assert backup.chosen("a", until_ms=FIRST + DAY + 1) == 3
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_keep_finds_each_loss_without_the_runs_in_between(seed):
+    """Some runs are made without `--keep`. A topic's last copy stays for the days of the hold."""
+    chance, backup, topics, lost = random.Random(seed), Backup(), {}, {}
+    for number in range(1, 40):
+        name = chance.choice("abcd")
+        if topics.pop(name, None):
+            lost[number - 1] = name
+        if chance.random() < 0.6:
+            topics[name] = topic(topic_id=b"%d" % number)
+        backup.add(dict(topics))
+        if chance.random() < 0.7:
+            left = backup.keep(6, topics, hold_days=9)
+            assert all(name in left.get(run, "") for run, name in lost.items() if number <= run + 9)
+            assert all(names == lost.get(run) for run, names in left.items() if run <= number - 6)
