@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
@@ -26,6 +27,7 @@ OPERATIONS = {
     "two-phase-commit": 15,
 }  # fmt: skip
 ANY = 1
+_NO_ZNODE = re.compile("/|^[.]{0,2}\\Z|[\x00-\x1f\x7f-\x9f\ud800-\uf8ff\ufff0-\U0010ffff]")
 _RESOURCE_NAMES, _PATTERN_NAMES, _PERMISSION_NAMES, _OPERATION_NAMES = (
     {code: name for name, code in table.items()} for table in (RESOURCES, PATTERNS, PERMISSIONS, OPERATIONS)
 )
@@ -61,6 +63,13 @@ class AclRule(NamedTuple):
             )
         except KeyError as error:
             raise ApiError(ErrorCode.UNSUPPORTED_VERSION, f"an ACL of {name} has the unknown code {error}") from None
+
+    @property
+    def storage_fault(self) -> str | None:
+        """Why a cluster with ZooKeeper cannot store it, although Kafka 4 can."""
+        if _NO_ZNODE.search(self.name):
+            return "ZooKeeper cannot store the name of its resource"
+        return "Kafka 3.9 lacks its operation" if self.operation == "two-phase-commit" else None
 
     def covers(self, name: str) -> bool:
         """Whether it applies to the resource of its type that has this name."""

@@ -58,6 +58,7 @@ def compare_rights(plan: Plan) -> None:
         plan.lacks["authorizer"] = "the ACLs, because the target has no authorizer"
         plan.accept("acl", "", f"{counted(len(missing), 'ACL')} left out", "without an authorizer, everybody gets in")
         return
+    missing = [rule for rule in missing if _is_storable(plan, rule)]
     risky = _risky_grants(plan, missing)
     for rule in missing:
         if rule.permission == DENY or not plan.request.without_grants:
@@ -67,6 +68,17 @@ def compare_rights(plan: Plan) -> None:
         plan.notes.append(f"{counted(len(grants), 'grant')} left out: {first_few(grants, separator='; ')}")
     if plan.request.is_move and wanted.has_authorizer and ACLS not in wanted.unread_sections:
         _compare_surplus(plan)
+
+
+def _is_storable(plan: Plan, rule: AclRule) -> bool:
+    """Whether the target can store an ACL. Otherwise the plan names it, and asks about a deny."""
+    if not (fault := rule.storage_fault):
+        return True
+    plan.notes.append(f"this ACL is left out, because {fault}: {rule}")
+    if rule.permission == DENY:
+        plan.lacks.setdefault("acls", f"a deny, because {fault}: {rule}")
+        plan.accept(*acl_drift(rule, "", "", "")[:3], "it is left out, so the principal may have access on the target")
+    return False
 
 
 def _missing(plan: Plan) -> Iterator[AclRule]:
