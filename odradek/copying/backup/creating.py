@@ -20,13 +20,14 @@ from odradek.copying.copier.cluster_source import ClusterSource
 from odradek.copying.copier.rounds import Copier, CopyProgress
 from odradek.copying.groups import UNDESCRIBED, within
 from odradek.copying.inventory.model import Inventory
-from odradek.copying.inventory.reading import as_source, read_progress, with_definitions
+from odradek.copying.inventory.reading import as_source, read_progress, with_definitions, without_hidden_subjects
 from odradek.copying.results import WAIT_MS, copy_results
 from odradek.copying.selection import Selection
 from odradek.copying.subjects import read_subjects
 from odradek.log.remote.store.interface import Store
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.errors import ErrorCode
 from odradek.reporting.plurals import counted, first_few
 from odradek.schemas.registry.admin import RegistryAdmin
 
@@ -60,7 +61,7 @@ class Creation:
         found = as_source(found, client, selection, has_registry=self.without_schemas or self.registry is not None)
         for each in selection.idle_exclusions(found.names):
             self.warn(f"the cluster has no topic {each} to exclude")
-        return found
+        return without_hidden_subjects(found, self.registry, selection, self.warn)
 
     def run(self, found: Inventory, bytes_per_second: int, on_progress: Callable[[CopyProgress], None]) -> RunEntry:
         """Add a run with the inventory's topics. One that fails is left out of it."""
@@ -83,6 +84,7 @@ class Creation:
             warn=lambda text: self.note(f"{text}."),
         )
         copier.catch_up()
+        copied = _finished(found, known, copier)
         if outgrown := self._outgrown(found, known, copier.topics, is_copied=True):
             copier.select(copier.topics.keys() - {each.topic for each in outgrown} | copier.failures.keys())
             for partition in outgrown:
@@ -90,9 +92,11 @@ class Creation:
             copier.select(names)
             copier.catch_up()
         held = copy_results(client, copier, found, self.wait_ms, self.note)
-        topics = {name: _finished(found, name, known.topics[name], each.ends) for name, each in copier.topics.items()}
-        if failures := failures | copier.failures:
-            writer.save_progress(known)
+        failures |= copier.failures
+        deleted = self._deleted(found, failures, copied)
+        topics = {name: copied[name] for name in deleted & copied.keys()} | _finished(found, known, copier)
+        if failures := {name: reason for name, reason in failures.items() if name not in deleted}:
+            writer.save_progress(SavedRun(known.topics | topics))
         run = self._described(found, topics)
         unread_schemas = {SCHEMAS}.intersection(found.names if self.registry is None else ()) - failures.keys()
         entry = RunEntry(
@@ -108,6 +112,21 @@ class Creation:
             excluded=sorted(self.selection.excluded | unread_schemas),
         )
         return writer.commit(run, replace(entry, is_restored=was_restored(self.store, writer.catalog.runs, entry, run)))
+
+    def _deleted(self, found: Inventory, failed: Collection[str], copied: Collection[str]) -> set[str]:
+        """Return the topics that have failed only because they were deleted during the run.
+
+        One that was not `copied` before counts as deleted before the run, unless it is named or has been created again.
+        """
+        deleted = set()
+        for name, now in self.client.metadata(set(failed).intersection(found.names)).topics.items():
+            is_gone = now.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+            if name in copied and (is_gone or (not now.error and now.topic_id != found.topics[name].topic_id)):
+                deleted.add(name)
+            elif is_gone and name not in self.selection.named:
+                self.note(f"Topic {name} was deleted before it was copied.")
+                deleted.add(name)
+        return deleted
 
     def _unfinished(self, found: Inventory, known: SavedRun) -> dict[str, str]:
         """Return the topics that are being filled, and have a good copy in the backup that they would replace."""
@@ -178,12 +197,17 @@ class Creation:
         return sorted({*found.unread_groups, *([] if self.selection.is_partial else sections)} - {UNDESCRIBED})
 
 
-def _finished(found: Inventory, name: str, saved: SavedTopic, ends: Collection[int]) -> SavedTopic:
-    """Return a copied topic with its ends, and with what the inventory says of it."""
-    for partition, end in zip(saved.partitions, ends, strict=True):
-        partition.end, partition.complete_ms = max(end, partition.end), max(found.taken_ms, partition.began_ms)
-    topic = found.topics[name]
-    saved.replication_factor, saved.settings, saved.is_filling = topic.replicas, topic.settings, topic.origin.is_filling
-    # What a topic that is being filled has in common with others is not settled yet.
-    saved.history = topic.origin.history if topic.topic_id == saved.topic_id and not saved.is_filling else ()
-    return saved
+def _finished(found: Inventory, known: SavedRun, copier: Copier) -> dict[str, SavedTopic]:
+    """Return the topics as they are after a round, with their ends and with what the inventory says of them."""
+    topics = {}
+    for name, source in copier.topics.items():
+        saved, topic = known.topics[name], found.topics[name]
+        partitions = [
+            replace(it, end=max(end, it.end), complete_ms=max(found.taken_ms, it.began_ms), files=it.files.copy())
+            for it, end in zip(saved.partitions, source.ends, strict=True)
+        ]
+        is_filling = topic.origin.is_filling
+        # What a topic that is being filled has in common with others is not settled yet.
+        history = topic.origin.history if topic.topic_id == saved.topic_id and not is_filling else ()
+        topics[name] = SavedTopic(saved.topic_id, partitions, topic.replicas, topic.settings, history, is_filling)
+    return topics

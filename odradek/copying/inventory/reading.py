@@ -28,9 +28,12 @@ from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.list_groups import ListedGroup
 from odradek.network.protocol.origin_tags import ORIGINAL
+from odradek.reporting.plurals import counted
+from odradek.schemas.registry.admin import RegistryAdmin
 
 HIDDEN = "it exists, but the login may not describe it; grant that, or leave the topic out with --exclude"
 _HIDDEN_REGISTRY = "the cluster has a schema registry, which the login cannot see; give its URL, or --no-schemas"
+_HIDDEN_SUBJECTS = "the registry's login may not describe {}; grant that, or leave {}"
 _FEATURES_OF_GROUPS = {"consumer": KAFKA4, "share": KAFKA4, "streams": STREAMS_GROUPS}
 _WITHOUT_MEMBERS = ("Empty", "Dead")
 
@@ -110,6 +113,27 @@ def as_source(inventory: Inventory, client: ClusterClient, selection: Selection,
     unread |= dict.fromkeys(hidden & schemas, _HIDDEN_REGISTRY)
     topics = {name: replace(each, sizes=sizes.get(name, {})) for name, each in inventory.topics.items()}
     return replace(inventory, topics=topics, names=names, unread_topics=inventory.unread_topics | unread)
+
+
+def without_hidden_subjects(
+    inventory: Inventory, registry: RegistryAdmin | None, selection: Selection, warn: Callable[[str], None]
+) -> Inventory:
+    """Count the topics whose subjects the registry hides as unread, and with other hidden subjects its own topic.
+
+    `warn` is told of those that the selection may not need.
+    """
+    if registry is None or (count := registry.hidden().subjects) == 0:
+        return inventory
+    names = inventory.topics if selection.is_partial else [it for it in inventory.names if not is_internal(it)]
+    denied = {name for name in names if not registry.may_describe(f"{name}-value")}
+    reason = _HIDDEN_SUBJECTS.format("its subjects", "the topic out with --exclude")
+    unread = dict.fromkeys(denied & inventory.topics.keys(), reason)
+    if count and count > 2 * len(denied) and REGISTRY_TOPICS[0] in selection:  # a topic has a key and a value
+        unread[REGISTRY_TOPICS[0]] = _HIDDEN_SUBJECTS.format(counted(count, "subject"), "all out with --no-schemas")
+    elif count and not unread:
+        warn(f"the registry's login may not describe {counted(count, 'subject')}, so only their ids are reserved")
+    topics = {name: each for name, each in inventory.topics.items() if name not in unread}
+    return replace(inventory, topics=topics, unread_topics=inventory.unread_topics | unread)
 
 
 def as_target(inventory: Inventory, client: ClusterClient, wanted: Collection[str]) -> Inventory:

@@ -17,7 +17,7 @@ from odradek.copying.groups import Group, Positions, read_positions, within
 from odradek.copying.inventory.model import Inventory
 from odradek.copying.inventory.plan import Plan, Standing
 from odradek.copying.inventory.positions import compare_positions
-from odradek.copying.inventory.reading import as_source, read_progress, with_definitions
+from odradek.copying.inventory.reading import as_source, read_progress, with_definitions, without_hidden_subjects
 from odradek.copying.inventory.topics import open_copies_of
 from odradek.copying.migration.allowances import with_allowances
 from odradek.copying.migration.reclaiming import reclaim, unrelated
@@ -88,6 +88,7 @@ class Migration:
         wanted = as_source(wanted, source, self.selection, has_registry=self._knows_of_schemas)
         if self._registry:
             self._subjects = read_subjects(self._registry, known=self._subjects)
+        wanted = without_hidden_subjects(wanted, self._registry, self.selection, transfer.audience.warn)
         wanted = replace(wanted, subjects=self._subjects)
         self._require_same_source(source.metadata([]).cluster_id or "")  # the last answers may be a replacement's
         present = transfer.read_target(wanted, self.selection)

@@ -55,6 +55,12 @@ class Api:
         found = {DEFAULT_CONTEXT, *map(context_of, visible)}
         return call.page(sorted(each for each in found if each.startswith((prefix, f".{prefix}"))))
 
+    async def hidden(self, call: Call) -> Json:
+        """Tell a copy how many subjects it lacks, and which ids they may use, but not their names."""
+        subjects = list(self._state.subjects)
+        count = len(subjects) - len(await call.caller.allowed(Operation.DESCRIBE, subjects))
+        return {"subjects": count, "maxId": self._state.highest_ids.get(DEFAULT_CONTEXT, 0) if count else 0}
+
     # Schemas by id and GUID
 
     async def schemas(self, call: Call) -> list[Json]:
@@ -344,6 +350,7 @@ async def _listed(call: Call, versions: list[Version]) -> list[Version]:
 ROUTES = (
     Route("GET", "", Api.root),
     Route("GET", "contexts", Api.contexts),
+    Route("GET", "hidden", Api.hidden),
     Route("GET", "schemas", Api.schemas),
     Route("GET", "schemas/types", Api.types),
     Route("GET", "schemas/ids/{id}", Api.schema_by_id),

@@ -52,6 +52,15 @@ class Version(NamedTuple):
         return str(self.content.get("schemaType", AVRO))
 
 
+class Hidden(NamedTuple):
+    """What a registry's permissions keep from a login."""
+
+    subjects: int | None = None
+    """How many; None if the registry does not tell."""
+    highest_id: int = 0
+    """Of the default context, if any subject is hidden."""
+
+
 class RegistryAdmin(HttpRegistry):
     """Lists and changes a registry's subjects, versions and settings.
 
@@ -83,6 +92,24 @@ class RegistryAdmin(HttpRegistry):
             if error.status in (404, 405):
                 return []
             raise
+
+    def hidden(self) -> Hidden:
+        """Ask what `subjects` leaves out. Only Odradek's registry tells."""
+        try:
+            found = self._call("GET", "hidden", dict)
+        except RefusedError:
+            return Hidden()
+        return Hidden(self._field(found, "subjects", int), self._field(found, "maxId", int))
+
+    def may_describe(self, subject: str) -> bool:
+        """Whether the login may read a subject, which need not exist."""
+        try:
+            self.versions(subject, deleted=True)
+        except RefusedError as error:
+            if error.status == 403:
+                return False
+            raise
+        return True
 
     def versions(self, subject: str, *, deleted: bool = False) -> list[int]:
         """Return a subject's version numbers in ascending order, or none for an unknown subject."""

@@ -16,12 +16,17 @@ _PLACEHOLDER = '{"type":"fixed","name":"odradek.HighestId","size":1}'
 
 
 def highest_ids(registry: RegistryAdmin, versions: Iterable[Version]) -> dict[str, int]:
-    """Return the highest id that was ever assigned in each context of these versions. Raises RegistryError."""
+    """Return the highest id that was ever assigned in each context of these versions. Raises RegistryError.
+
+    The default context also counts if the login sees none of its subjects.
+    """
     known: dict[str, int] = {}
     for each in versions:
         context = context_of(each.subject)
         known[context] = max(each.id, known.get(context, 0))
-    return {context: registry.highest_id(context, schema_id) for context, schema_id in known.items()}
+    found = {context: registry.highest_id(context, schema_id) for context, schema_id in known.items()}
+    hidden_id = 0 if "" in found or context_of(registry.subject or "") else registry.hidden().highest_id
+    return found | {"": hidden_id} if hidden_id else found
 
 
 def reserve_ids(registry: RegistryAdmin, highest: Mapping[str, int], imports: Iterable[Version] = ()) -> None:
