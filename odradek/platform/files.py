@@ -83,6 +83,16 @@ def read_bytes(path: Path) -> bytes:
 
 
 @contextmanager
+def umask(mask: int) -> Iterator[None]:
+    """Give the files and folders that any thread creates during the block this mask."""
+    before = os.umask(mask)
+    try:
+        yield
+    finally:
+        os.umask(before)
+
+
+@contextmanager
 def temporary_directory(prefix: str) -> Iterator[str]:
     """A new folder for the block. What cannot be removed afterwards is left."""
     with tempfile.TemporaryDirectory(prefix=prefix, ignore_cleanup_errors=True) as path:

@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import os
 import signal
 import stat
 import subprocess
@@ -15,6 +14,7 @@ from kazoo.exceptions import KazooException
 
 from odradek.dev.ports import free_ports
 from odradek.log.files.properties_text import parse_properties
+from odradek.platform.files import umask
 from tests.support.cluster import ROOT
 from tests.support.dev_command import Command
 from tests.support.polling import eventually
@@ -27,15 +27,6 @@ DEV = ("dev", "--brokers=1", "--port=0", "--no-registry")
 @pytest.fixture(autouse=True)
 def own_state(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-
-
-@contextlib.contextmanager
-def umask(mask):
-    before = os.umask(mask)
-    try:
-        yield
-    finally:
-        os.umask(before)
 
 
 @contextlib.contextmanager
@@ -101,10 +92,24 @@ def test_a_broker_with_a_password_file_asks_other_addresses_for_it(tmp_path):
         assert json.loads(get("/health/ready", own)[1]) == {"status": "ready"}
 
 
-def test_the_programs_for_spark_stay_readable(tmp_path):
+@pytest.mark.parametrize(
+    ("command", "name", "expected"),
+    [("launcher", "job.py", 0o644), ("package", "a.zip", 0o644), ("python", "py", 0o755)],
+)
+def test_the_programs_for_spark_stay_readable(tmp_path, command, name, expected):
     with umask(0o022):
-        assert odradek("spark", "launcher", tmp_path / "job.py").returncode == 0
-    assert mode(tmp_path / "job.py") == 0o644
+        assert odradek("spark", command, tmp_path / name).returncode == 0
+    assert mode(tmp_path / name) == expected
+
+
+@pytest.mark.parametrize("option", ["--command-config", "--store-config", "--profile", "--mistyped"])
+def test_node_exporter_can_read_that_the_options_of_a_backup_have_failed(tmp_path, monkeypatch, option):
+    monkeypatch.setenv("ODRADEK_PROFILES", str(tmp_path / "profiles.toml"))
+    (tmp_path / "profiles.toml").write_text('[absent]\nbootstrap-server = "127.0.0.1:1"\ncommand-config = "absent"\n')
+    file, address = tmp_path / "records.prom", [] if option == "--profile" else ["-b", f"127.0.0.1:{free_ports(1)[0]}"]
+    with umask(0o027):
+        assert odradek("backup", "create", tmp_path, option, "absent", *address, "--metrics-file", file).returncode
+    assert (mode(file), 'odradek_backup_failed{backup="records"} 1.0' in file.read_text()) == (0o644, True)
 
 
 @pytest.mark.parametrize("server", ["embedded", "java"])

@@ -173,8 +173,6 @@ def test_only_a_whole_run_moves_the_time_in_the_metrics_file(make_cluster, tmp_p
     before_ms = wire.now_ms()
     failed, first = create()
     assert (failed, before_ms / 1000 <= first <= wire.now_ms() / 1000) == (0, True)
-    (ordinary := tmp_path / "ordinary").touch()
-    assert file.stat().st_mode == ordinary.stat().st_mode, "node_exporter is another user"
     assert create("--topic", "orders,absent", code=1) == (1, first)
     assert create(place=tmp_path / "not/mounted", code=1) == (1, first)
     failed, second = create()

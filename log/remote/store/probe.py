@@ -19,13 +19,15 @@ class Unsupported(StoreError):
 
 def probe(store: Store, name: str) -> None:
     """Raise `UnsuitableStore` if `conditional_write_fault` finds one."""
-    if fault := conditional_write_fault(store, name):
+    if fault := conditional_write_fault(store, name, after_deletions=True):
         needed = "conditional writes (If-Match and If-None-Match)"
         raise UnsuitableStore(f"tiered storage needs {needed}, but {store} {fault}")
 
 
-def conditional_write_fault(store: Store, name: str) -> str | None:
+def conditional_write_fault(store: Store, name: str, *, after_deletions: bool) -> str | None:
     """Return what the store does wrong, as the rest of a sentence about it, or None.
+
+    With `after_deletions`, it must also refuse the version of an object that has since been deleted.
 
     It writes and deletes the object `probes/<name>`. No other running process may use the same name. Raises
     `StoreError` if the store failed and the probe is to be repeated.
@@ -35,7 +37,7 @@ def conditional_write_fault(store: Store, name: str) -> str | None:
         # A late request of an earlier probe can spoil one attempt, so a store is refused only if it fails every time.
         for _ in range(_ATTEMPTS):
             store.delete([key])
-            fault = _fault(store, key)
+            fault = _fault(store, key, after_deletions)
             if fault is None:
                 break
     except Unsupported:
@@ -46,7 +48,7 @@ def conditional_write_fault(store: Store, name: str) -> str | None:
     return fault
 
 
-def _fault(store: Store, key: str) -> str | None:
+def _fault(store: Store, key: str, after_deletions: bool) -> str | None:
     first = _written(store, key, b"first", None)
     if first is None:
         return "refused to create an object, or did not return it afterwards"
@@ -58,7 +60,7 @@ def _fault(store: Store, key: str) -> str | None:
     if not _is_refused(store, key, first.version, second):
         return "accepted a write with an outdated version"
     store.delete([key])
-    if not _is_refused(store, key, second.version, None):
+    if after_deletions and not _is_refused(store, key, second.version, None):
         return "accepted a write with the version of a deleted object"
     return None
 

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import click
 from rich.filesize import decimal
 
 from odradek.cli.connection.client import bootstrap_option, cluster, command_settings
-from odradek.cli.copying.backup_metrics import outcome_written
+from odradek.cli.copying.backup_metrics import ReportingCommand, outcome_written
 from odradek.cli.copying.options import selection_options, wait_option
 from odradek.cli.copying.places import (
     catalog_of,
@@ -40,7 +37,8 @@ from odradek.log.remote.store.interface import Store
 from odradek.log.remote.store.probe import conditional_write_fault
 from odradek.network.client.registry_keys import URL
 from odradek.platform.chance import Chance, SystemChance
-from odradek.reporting.plurals import counted
+from odradek.platform.files import umask
+from odradek.reporting.plurals import counted, first_few
 
 _OWNER_ONLY = 0o077
 _DAYS = Days(0, 36_500)
@@ -57,7 +55,7 @@ def command() -> None:
 command.add_command(restore)
 
 
-@command.command("create")
+@command.command("create", cls=ReportingCommand)
 @place_options
 @selection_options
 @click.option(
@@ -108,7 +106,7 @@ def create(
     """Add a run to the backup in PLACE: new records, topics, ACLs, quotas, the groups' positions and the schemas.
 
     A run is listed only once it has ended. Run an interrupted one again to continue it. A topic that fails is left out
-    and named; the exit code is then 1, and --keep deletes nothing.
+    and named; the exit code is then 1, and --keep deletes nothing. It is also 1 if a topic has moved away.
     """
     selection, kept, chance = Selection.of(topics, excluded), Keeping(), SystemChance()
     with outcome_written(metrics_file) as on_run, cluster(bootstrap_server) as client:
@@ -116,7 +114,7 @@ def create(
         has_schemas = not no_schemas and (is_given or client.metadata().topics.keys() & REGISTRY_TOPICS)
         registry = registry_for("a cluster with schemas") if has_schemas else None
         with (
-            _owner_only(),
+            umask(_OWNER_ONLY),
             opened_place(place, store_config, creates=True) as (store, transfers),
             writing(store, client.clock, chance) as writer,
             copy_progress("Backing up", client.clock) as on_progress,
@@ -128,10 +126,11 @@ def create(
             if keep and entry.is_whole and may_delete:
                 kept = decide(store, writer.catalog.runs, keep, found.names, hold_days * DAY_MS, client.clock.wall_ms())
                 writer.keep_only(kept.runs)
-        _conclude(entry, kept)
+        closed = sorted(name for name, each in found.topics.items() if each.origin.is_closed)
+        _conclude(entry, kept, closed, bootstrap_server)
 
 
-def _conclude(entry: RunEntry, kept: Keeping) -> None:
+def _conclude(entry: RunEntry, kept: Keeping, closed: list[str], servers: str) -> None:
     text = f"Run {entry.number} has {counted(entry.topics, 'topic')} and {decimal(entry.size)}"
     say(
         f"{text}, of which {decimal(entry.added)} are new.",
@@ -141,13 +140,17 @@ def _conclude(entry: RunEntry, kept: Keeping) -> None:
     )
     for each in kept.notes + [f"Deleted {counted(len(kept.deleted), 'earlier run')}."] * bool(kept.deleted):
         note(each)
-    if not entry.is_whole:
-        raise CommandError(f"run {entry.number} lacks {'; '.join(entry.missing)}")
+    lacks = entry.missing
+    if closed:
+        cure = "back up the cluster that they have moved to, or leave them out with --exclude"
+        lacks.append(f"the new records of the topics that are closed on {servers}: {first_few(closed)}; {cure}")
+    if lacks:
+        raise CommandError(f"run {entry.number} lacks {'; '.join(lacks)}")
 
 
 def _excludes_other_runs(store: Store, chance: Chance) -> bool:
-    """Probe the store's conditional writes, and warn if they fail."""
-    if fault := conditional_write_fault(store, f"backup-{chance.randbytes(8).hex()}"):
+    """Probe the store's conditional writes, and warn if they fail. The catalog is never deleted."""
+    if fault := conditional_write_fault(store, f"backup-{chance.randbytes(8).hex()}", after_deletions=False):
         warn(
             f"only conditional writes keep two runs apart, and {store} {fault}; so --keep deletes nothing, unless "
             "--never-overlaps says that one run always ends before the next begins"
@@ -204,16 +207,6 @@ def check(place: str, store_config: Path | None, number: int | None) -> None:
         raise CommandError(f"{counted(len(found.problems), 'file')} cannot be read, so {cure}")
     text = f"{counted(len(entries), 'run')} with {counted(found.files, 'file')} of {decimal(found.size)}: all intact."
     say(text, runs=len(entries), files=found.files, size=found.size)
-
-
-@contextmanager
-def _owner_only() -> Iterator[None]:
-    """Other users cannot read the files and folders that are created in the block."""
-    before = os.umask(_OWNER_ONLY)
-    try:
-        yield
-    finally:
-        os.umask(before)
 
 
 def _facts(entry: RunEntry) -> dict[str, object]:

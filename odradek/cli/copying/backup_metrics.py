@@ -6,12 +6,28 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+import click
+
 from odradek.cli.terminal.output import warn
 from odradek.cli.terminal.signals import Interrupts
 from odradek.client.errors import CommandError
 from odradek.copying.backup.catalog import RunEntry
+from odradek.platform.files import umask
 
 _FAILED, _LAST_WHOLE = "odradek_backup_failed", "odradek_backup_last_whole_run_timestamp_seconds"
+
+
+class ReportingCommand(click.Command):
+    """A command whose `--metrics-file` also tells of a failure of its options, such as a missing client file."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        try:
+            return super().parse_args(ctx, args.copy())
+        except (click.ClickException, CommandError):
+            lenient = click.Context(self, resilient_parsing=True, ignore_unknown_options=True)
+            file = self.make_parser(lenient).parse_args(args)[0].get("metrics_file")
+            with outcome_written(Path(file) if file else None):
+                raise
 
 
 @contextmanager
@@ -44,7 +60,8 @@ def _write(file: Path, runs: list[RunEntry], *, has_failed: bool) -> None:
     ):
         Gauge(name, meaning, ["backup"], registry=registry).labels(file.stem).set(value)
     try:
-        write_to_textfile(str(file), registry)
+        with umask(0o022):  # node_exporter is another user
+            write_to_textfile(str(file), registry)
     except OSError as error:
         raise CommandError(f"--metrics-file: cannot write {file}: {error.strerror}") from None
 

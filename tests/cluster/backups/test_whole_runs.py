@@ -6,6 +6,8 @@ import pytest
 
 import odradek
 from odradek.copying.backup import catalog
+from odradek.copying.backup.creating import Creation
+from odradek.copying.copier.rounds import Copier
 from odradek.log.remote.store.folder import FolderStore
 from odradek.log.remote.store.interface import NotFound
 from tests.support.backups import DAY_MS, SECURED, Site, after_call, earlier_by, interrupted
@@ -64,6 +66,41 @@ def test_a_later_transaction_causes_no_wait_and_no_warning(site):
     ):
         assert site.create().err == ""
     later[0].abort_transaction(30)
+
+
+@pytest.mark.parametrize("is_created_again", [False, True])
+def test_a_topic_that_is_deleted_after_it_was_copied_stays_in_the_run(site, other, slow_worker, is_created_again):
+    def meanwhile():
+        site.cluster.delete_topic("orders")
+        if is_created_again:
+            site.fill("orders", "new")
+        slow_worker.commit_transaction(30)
+
+    with after_call(Copier, "catch_up", meanwhile):
+        assert "warning" not in site.create().err
+    other.restore()
+    assert (other.values("orders"), len(other.values("invoices"))) == (list("0123456789"), 11)
+
+
+@pytest.mark.parametrize("selection", [[], ["--topic", "orders,passing"]], ids=["all", "named"])
+def test_a_topic_that_is_deleted_before_it_is_copied_fails_only_if_it_is_named(site, selection):
+    for name in ("orders", "passing"):
+        site.fill(name, "a")
+    with after_call(Creation, "survey", lambda: site.cluster.delete_topic("passing")):
+        assert "passing" in site.create(*selection, code=int(bool(selection))).err
+    assert (site.topics_of(1), site.runs("whole")) == ({"orders"}, [not selection])
+
+
+def test_a_run_of_the_cluster_that_a_topic_has_left_fails_and_is_stored(site, other):
+    for name in ("orders", "users"):
+        site.fill(name, "a")
+    site.create()
+    switch = "--topic", "orders", "--finish", "--close-source", "--quiet-ms", 50
+    other.run("migrate", "--from", site.cluster.bootstrap_servers, *switch)
+    told = site.create("--keep", 1, code=1).err
+    assert f"closed on {site.cluster.bootstrap_servers}: orders;" in told
+    assert ("--exclude" in told, site.runs("run"), site.runs("whole")) == (True, [2], [True])
+    site.create("--exclude", "orders")
 
 
 def test_a_hidden_topic_keeps_the_run_from_being_whole(site):
