@@ -145,7 +145,7 @@ def test_the_position_of_librdkafka_passes_a_gap_that_ends_the_log(cluster, end,
     fill(cluster, topic, 0, copied(0), gap_batch(1, end))
     stored = log_content(broker, topic, 0)
     assert position_at_the_end(cluster, topic, isolation) == ([0], end)
-    set_origin(cluster, topic, Origin(ORIGIN_ID, (2,), new_starts=(end,) if end > 2 else ()))
+    set_origin(cluster, topic, Opened(ORIGIN_ID, (2,), new_starts=(end,) if end > 2 else ()))
     assert position_at_the_end(cluster, topic, isolation) == ([0], end)
     assert log_content(broker, topic, 0) == stored
     assert wire.produce(broker, topic, wire.batch([b"new"])).base_offset == end
@@ -162,7 +162,7 @@ def test_only_consumers_that_hide_it_get_the_control_record(cluster):
 
     stored, closed = [(0, 1, False, 0), (1, 4, False, 0)], [(0, 1, False, 0), (1, 3, False, 0), (3, 4, True, 0)]
     assert batches(version=12) == stored, "the copier needs a topic that it fills as it is"
-    set_origin(cluster, topic, Origin(ORIGIN_ID, (4,)))
+    set_origin(cluster, topic, Opened(ORIGIN_ID, (4,)))
     assert batches(version=4) == batches(version=11) == batches(version=12) == closed
     assert batches(3) == closed[1:]
     assert batches(version=10) == batches(replica_id=-2) == stored

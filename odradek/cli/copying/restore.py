@@ -31,7 +31,7 @@ from odradek.cli.terminal.copy_progress import throttle_option
 from odradek.cli.terminal.output import document, is_for_people, line, note, rows, warn
 from odradek.cli.terminal.plans import plan_text
 from odradek.client.errors import CommandError
-from odradek.client.times import time_text, timestamp_ms
+from odradek.client.times import cutoff_ms, time_text
 from odradek.cluster_file.edits import Drift
 from odradek.copying.backup.catalog import RunEntry
 from odradek.copying.backup.choosing import choose_run
@@ -45,18 +45,24 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.registry_keys import URL
 from odradek.schemas.registry.admin import RegistryAdmin
 
+_CUT = (
+    "Each partition ends before its first record with a timestamp from {} on. Stream processors give their output "
+    "the timestamps of their input."
+)
+
 
 @click.command("restore")
 @place_options
 @run_option("The run to restore. Default: the last, unless an earlier one may be meant.")
 @selection_options
 @click.option("--as", "new_name", metavar="NAME", help="Another name for the one topic of --topic.")
-@click.option("--until", metavar="TIME", help="Only the records before this time, from the first run after it.")
+@click.option("--until", metavar="TIME", help="Only the records with earlier timestamps. A date needs a time zone.")
 @gap_option("")
 @click.option("--dry-run", is_flag=True, help="Show the plan, and stop.")
 @click.option("--no-grants", is_flag=True, help="Leave out the ACLs that allow something. Those that deny always come.")
 @risky_option
 @replication_option
+@click.option("--force", is_flag=True, help="Do not ask before a topic gets fewer replicas than it had.")
 @throttle_option
 @schema_options
 @bootstrap_option
@@ -73,6 +79,7 @@ def restore(
     no_grants: bool,
     allow_risky: bool,
     replication_factor: int | None,
+    force: bool,
     throttle: int | None,
     no_schemas: bool,
     bootstrap_server: str,
@@ -91,13 +98,14 @@ def restore(
         allow_risky=allow_risky,
     )
     with opened_place(place, store_config) as (store, transfers), cluster(bootstrap_server) as client:
-        until_ms = None if until is None else timestamp_ms(until, "--until", client.clock.wall_ms())
+        until_ms = None if until is None else cutoff_ms(until, "--until", client.clock.wall_ms())
         entry = (catalog := catalog_of(store)).entry(number)
         meant = replace(selection, excluded=selection.excluded | {SCHEMAS}) if no_schemas else selection
         entry = entry if number else choose_run(store, catalog.runs, meant, until_ms)
         restorable = Restorable(store, transfers, catalog.runs, entry, selection)
         note(f"Restoring run {entry.number} of {entry.time}.")
         if until_ms is not None:
+            note(_CUT.format(time_text(until_ms)))
             restorable.cut(until_ms)
             if entry.created_ms < until_ms:
                 warn(f"run {entry.number} is older than {time_text(until_ms)}, and lacks the records in between")
@@ -108,6 +116,8 @@ def restore(
             transfer = Transfer(client, registry, request, audience, throttle or 0)
             plan = transfer.plan(wanted, transfer.read_target(wanted))
             _introduce(plan, restorable, dry_run=dry_run)
+            if not (dry_run or replication_factor or force):
+                _confirm_replicas(plan)
             failures = plan.refused if dry_run else transfer.copy_whole(plan, restorable.source())
     done = [(request.name_of(name), each) for name, each in sorted(restorable.topics.items()) if name not in failures]
     if not dry_run and (done or not is_for_people()):
@@ -157,6 +167,18 @@ def _introduce(plan: Plan, restorable: Restorable, *, dry_run: bool) -> None:
     changes = [each._asdict() | {"risk": each.risk or None} for each in drifts]
     facts = {"run": restorable.entry.number, "changes": changes, "refused": plan.refused}
     document(facts, lambda: line(plan_text(drifts) or "Nothing would be changed."))
+
+
+def _confirm_replicas(plan: Plan) -> None:
+    """Ask before topics get fewer replicas than they had. A new cluster does not know of a broker that is down."""
+    fewer = [
+        Drift("topic", plan.request.name_of(name), "replicas", str(had), str(spec.replication_factor))
+        for name, spec in sorted(plan.specs.items())
+        if (spec.replication_factor or 0) < (had := plan.wanted.topics[name].replicas)
+    ]
+    if fewer:
+        warn("topics would get fewer replicas than they had; start any broker that is down, or choose a number with -r")
+        ask(fewer, allow_risky=False)
 
 
 def _tell_change(change: Drift) -> None:

@@ -145,7 +145,7 @@ def _replicas(plan: Plan, theirs: TopicState) -> int:
 
 def _replica_refusal(plan: Plan, theirs: TopicState, standing: Standing) -> str | None:
     down, replicas = plan.present.capacity.down, _replicas(plan, theirs)
-    is_created = standing in (Standing.MISSING, Standing.DIVERGED)
+    is_created = plan.request.is_move and standing in (Standing.MISSING, Standing.DIVERGED)  # a restore asks instead
     if not (is_created and down and replicas < theirs.replicas) or plan.request.replication_factor:
         return None
     return (

@@ -7,6 +7,7 @@ from confluent_kafka import Consumer
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 
 import odradek
+from odradek.client.admin.acls import AclRule, create_acls
 from odradek.copying.transfer import Transfer
 from tests.support import wire
 from tests.support.backups import DAY_MS, Site, after_call, earlier_by
@@ -136,11 +137,15 @@ def test_a_topic_keeps_its_replicas_while_a_broker_is_down(other, tmp_path):
         site.create("--topic", "orders")
         cluster.delete_topic("orders")
         cluster.stop_broker(cluster.running()[-1])
-        refused = site.restore(code=1).err
-        assert ("it would get 1 replica instead of 2" in refused, " -r" in refused) == (True, True)
+        assert "choose a number with -r" in site.restore(code=130).err
         assert site.topics() == {"users"}
         site.restore("-r", 1)
-    assert "topic orders has 1 replica on the target, instead of 2" in other.restore().err
+    for options in ([], ["--allow-risky"]):  # a new cluster knows nothing of a broker that has never started
+        refused = other.restore(*options, code=130).err
+        assert ("topic orders: replicas" in refused, "--force" in refused, other.topics()) == (True, True, set())
+    other.restore("--dry-run")
+    assert "topic orders has 1 replica on the target, instead of 2" in other.restore("--force").err
+    assert other.values("orders") == ["a"]
 
 
 def test_a_retention_that_is_at_work_stays_finite(site, other):
@@ -218,3 +223,13 @@ def test_300_topics(site, other, tmp_path):
     site.create()
     other.restore()
     assert (other.topics(), other.values("topic-299")) == (names, ["a"])
+
+
+@pytest.mark.parametrize(
+    "name", ["team/billing", ".", "..", "...", "a\tb", "é", "\x9f", "\uf8ff", "\uf900", "\N{ROCKET}"]
+)
+def test_the_plan_knows_which_acls_a_broker_can_store(site, name):
+    rule = AclRule("User:alice", "group", name, "read")
+    with site.client() as client:
+        ((code, _),) = create_acls(client, [rule])
+    assert bool(code) == bool(rule.storage_fault)

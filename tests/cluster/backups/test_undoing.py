@@ -137,6 +137,31 @@ def test_the_runbook_undoes_bad_records_and_can_be_undone(site):
     assert content(site.cluster.client_config, "orders") == before
 
 
+@pytest.mark.parametrize(
+    ("until", "reason"),
+    [
+        ("1799582400", "not in the years from 2000"),
+        ("20270111", "not in the years from 2000"),
+        ("2027-01-10 01.30", "is not a duration"),
+        ("2027-01-10 14:00", "has no time zone"),
+    ],
+)
+def test_a_time_that_may_be_misread_restores_nothing(site, other, until, reason):
+    site.fill("orders", "a")
+    site.create()
+    assert (reason in other.restore("--until", until, code=2).err, other.topics()) == (True, set())
+
+
+def test_the_moment_of_the_cut_is_printed_in_utc(site, other):
+    site.fill("orders", config={"retention.ms": -1})
+    write(site, "orders", 0, a=1_700_000_000_000, bad=1_700_000_040_000)
+    site.create()
+    for options in (["--dry-run"], []):
+        told = other.restore("--until", "2023-11-14 23:14 +01:00", *options).err
+        assert ("from 2023-11-14T22:14:00Z on" in told, "timestamps of their input" in told) == (True, True)
+    assert other.values("orders") == ["a"]
+
+
 def test_the_first_run_after_the_time_is_taken_and_no_later_offset_is_used_again(site):
     now = wire.now_ms()
     site.fill("orders")

@@ -141,8 +141,9 @@ def test_the_number_of_replicas(capacity, chosen, replicas):
     assert plan.specs["t"].replication_factor == replicas
 
 
-def test_a_broker_that_is_down_costs_no_replica():
-    assert "-r" in compare(inventory({"t": SAVED}), inventory({}, capacity=Capacity(2, [7])), Request()).refused["t"]
+def test_a_broker_that_is_down_costs_a_move_no_replica():
+    plan = compare(inventory({"t": SAVED}), inventory({}, capacity=Capacity(2, [7])), Request(is_move=True))
+    assert "-r" in plan.refused["t"]
 
 
 @pytest.mark.parametrize(
