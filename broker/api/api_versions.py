@@ -2,7 +2,8 @@
 
 Answers from the handler table, in ascending order of keys, so nothing unbuilt is advertised. A version that is not
 served is answered in version 0 with UNSUPPORTED_VERSION and the one range a client needs to try again. From version 3
-the client names its software, which is remembered with the connection.
+the client names its software, which is remembered with the connection. After its login, another broker can ask for
+this one's `Identity`.
 
 Versions: 1 throttle time; 2 a throttled client waits by itself (KIP-219); 3 flexible, the client's software (KIP-511)
 and features (KIP-584); 4 features whose lowest level is 0; 5 the cluster and node that the client expects, and
@@ -27,6 +28,7 @@ from odradek.network.protocol.messages.api_versions import (
     FinalizedFeatureKey,
     SupportedFeatureKey,
 )
+from odradek.network.protocol.replica_tags import Identity, is_tagged, tags_of
 
 if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
@@ -37,7 +39,11 @@ _SOFTWARE = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 
 @api(ApiKey.API_VERSIONS, versions=(0, 5), audit=None, kafka4_from=5, is_quick=at_most(QUICK_BYTES))
 def handle(call: Call[ApiVersionsRequest | None]) -> ApiVersionsResponse:
-    return answer(call.broker, call.connection, call.version, call.request)
+    broker, request = call.broker, call.request
+    response = answer(broker, call.connection, call.version, request)
+    if request is not None and is_tagged(request):
+        response.unknown_tags = tags_of(Identity(cluster_id=broker.cluster_id, broker_id=broker.broker_id))
+    return response
 
 
 def answer(

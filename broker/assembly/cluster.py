@@ -54,7 +54,9 @@ def start_controller_channel(context: BrokerContext, started: Started) -> Contro
         context.metadata_cache,
         config.control_plane_listener_name or config.inter_broker_listener_name,
         context.clock,
-        connector(str(config.broker_id), context.clock, timeout_ms, context.peer_security.to_controller),
+        connector(
+            str(config.broker_id), context.clock, timeout_ms, context.peer_security.to_controller, context.peer_check
+        ),
         workers=context.workers,
     )
     channel.start()
@@ -112,7 +114,7 @@ def make_controller(
 ) -> Controller:
     """Build this broker's controller. The caller starts and stops it."""
     config, clock = context.config, context.clock
-    connect = broker_connector(settings, clock, context.peer_security.to_controller)
+    connect = broker_connector(settings, clock, context.peer_security.to_controller, context.peer_check)
     timeout_ms = config["zookeeper.connection.timeout.ms"] or config["zookeeper.session.timeout.ms"]
     return Controller(
         info,
@@ -147,6 +149,7 @@ def hand_over_leadership(
         context.clock,
         wrap,
         together,
+        check=context.peer_check,
         is_zookeeper_away=lambda: session.is_overdue,
     )
 

@@ -35,6 +35,7 @@ from odradek.broker.replication.waiting.action_queue import ActionQueue
 from odradek.log.management.manager import LogManager
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import Connection
+from odradek.network.client.peer_check import PeerCheck
 from odradek.network.client.peer_connection import Openings, PeerConnection
 from odradek.reporting.metrics import Metrics
 from odradek.timer.clock import Clock
@@ -66,8 +67,9 @@ def make_replica_manager(
     workers: Workers,
     wrap: SocketWrapper | None = None,
     rebuilds: Rebuilds | None = None,
+    check: PeerCheck | None = None,
 ) -> ReplicaManager:
-    """Build the replica manager of a broker. `wrap` secures the connections to leaders."""
+    """Build the replica manager of a broker. `wrap` secures the connections to leaders, and `check` checks them."""
     delayed = _make_purgatories(config, clock, metrics, workers)
     alter_partition: AlterPartitionSender
     if config.version.uses_alter_partition:
@@ -82,7 +84,7 @@ def make_replica_manager(
     reporter = Reporter(config.broker_id, broker_epoch, channel, scheduler)
     report = reporter.report
     set_aside = log_manager.env.records_set_aside.mark
-    peers = Peers(config, metadata_cache, partial(_connect, config, metadata_cache, clock, wrap, set()), clock)
+    peers = Peers(config, metadata_cache, partial(_connect, config, metadata_cache, clock, wrap, check, set()), clock)
     side = FollowerSide(
         partitions,
         traffic,
@@ -107,7 +109,7 @@ def make_replica_manager(
         alter_partition=alter_partition,
         partitions=partitions,
         traffic=traffic,
-        fetchers=_make_fetchers(config, clock, side, broker_epoch, metrics, workers, wrap),
+        fetchers=_make_fetchers(config, clock, side, broker_epoch, metrics, workers, wrap, check),
         selector=make_selector(selector_class, metadata_cache, config.broker_id, clock),
         replica_metrics=replica_metrics,
         metrics=metrics,
@@ -170,11 +172,28 @@ def _connect_controller(manager: ReplicaManager, reporter: Reporter, scheduler: 
 
 
 def _connect(
-    config: KafkaConfig, cache: MetadataCache, clock: Clock, wrap: SocketWrapper | None, openings: Openings, node: Node
+    config: KafkaConfig,
+    cache: MetadataCache,
+    clock: Clock,
+    wrap: SocketWrapper | None,
+    check: PeerCheck | None,
+    openings: Openings,
+    node: Node,
 ) -> Connection:
     timeout_ms = min(_PEER_TIMEOUT_MS, config.get_int("replica.socket.timeout.ms"))
     client_id, listener = f"broker-{config.broker_id}-peer", config.inter_broker_listener_name
-    made = PeerConnection(node.host, node.port, client_id, clock, timeout_ms, timeout_ms, wrap=wrap, openings=openings)
+    made = PeerConnection(
+        node.host,
+        node.port,
+        client_id,
+        clock,
+        timeout_ms,
+        timeout_ms,
+        wrap=wrap,
+        check=check,
+        broker_id=node.id,
+        openings=openings,
+    )
     cache.connections.add(made, lambda: cache.broker_node(node.id, listener) == node)
     return made
 
@@ -187,6 +206,7 @@ def _make_fetchers(
     metrics: Metrics,
     workers: Workers,
     wrap: SocketWrapper | None,
+    check: PeerCheck | None,
 ) -> FetcherManager:
     """The fetchers of a real broker."""
     failed = FailedPartitions()
@@ -212,6 +232,7 @@ def _make_fetchers(
             config.get_int("request.timeout.ms"),
             config.get_int("replica.socket.receive.buffer.bytes"),
             wrap,
+            check=check,
             openings=openings,
         )
         received = fetcher_meter(metrics, "BytesPerSec", name, node)

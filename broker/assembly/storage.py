@@ -114,6 +114,7 @@ def make_storage(context: BrokerContext, scheduler: Scheduler, logs: LogManager,
         workers=context.workers,
         wrap=context.peer_security.inter_broker,
         rebuilds=None if context.tiering is None else context.tiering.rebuilds,
+        check=context.peer_check,
     )
     slots = config.get_int("max.incremental.fetch.session.cache.slots")
     context.fetch_bounds = Bounds(SessionCache(slots, context.clock, context.chance, context.metrics))

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.network.client.peer_check import PeerCheck
 from odradek.network.client.peer_connection import PeerConnection
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.machine_tags import StoppingBroker, StoppingBrokers
@@ -32,6 +33,7 @@ def controlled_shutdown(
     wrap: SocketWrapper | None = None,
     together: Mapping[int, int] | None = None,
     *,
+    check: PeerCheck | None = None,
     is_zookeeper_away: Callable[[], bool] = lambda: False,
 ) -> bool:
     """Try up to `controlled.shutdown.max.retries` times; returns whether this broker leads nothing any more. `wrap`
@@ -47,7 +49,7 @@ def controlled_shutdown(
             logger.warning("giving up the controlled shutdown: ZooKeeper has been unreachable for a session timeout")
             return False
         asked = metadata_cache.controller_id
-        outcome = _attempt(config, metadata_cache, broker_epoch(), clock, wrap, together, is_zookeeper_away)
+        outcome = _attempt(config, metadata_cache, broker_epoch(), clock, wrap, check, together, is_zookeeper_away)
         if outcome:
             logger.info("controlled shutdown succeeded")
             return True
@@ -70,6 +72,7 @@ def _attempt(
     broker_epoch: int,
     clock: Clock,
     wrap: SocketWrapper | None,
+    check: PeerCheck | None,
     together: Mapping[int, int] | None,
     is_zookeeper_away: Callable[[], bool],
 ) -> bool | None:
@@ -85,14 +88,24 @@ def _attempt(
         stopping = [StoppingBroker(broker_id=broker, broker_epoch=epoch) for broker, epoch in together.items()]
         request.unknown_tags = tags_of(StoppingBrokers(brokers=stopping))
     timeout_ms = config.get_int("controller.socket.timeout.ms")
-    connection = PeerConnection(node.host, node.port, str(config.broker_id), clock, timeout_ms, timeout_ms, wrap=wrap)
+    connection = PeerConnection(
+        node.host,
+        node.port,
+        str(config.broker_id),
+        clock,
+        timeout_ms,
+        timeout_ms,
+        wrap=wrap,
+        check=check,
+        broker_id=node.id,
+    )
 
-    def check() -> int:
+    def look() -> int:
         if is_zookeeper_away() or metadata_cache.controller_node(listener) != node:
             connection.close()
         return _CHECK_MS
 
-    watch = Worker("controlled-shutdown-watch", check, clock)
+    watch = Worker("controlled-shutdown-watch", look, clock)
     watch.start()
     try:
         with connection:

@@ -17,6 +17,7 @@ from typing import Any
 
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
 from odradek.network.client.connection import Connection, CorrelationIds
+from odradek.network.client.peer_check import PeerCheck
 from odradek.network.client.peer_connection import Openings, PeerConnection
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
@@ -164,7 +165,9 @@ def _negotiate(connection: Connection) -> dict[int, tuple[int, int]]:
     return {entry.api_key: (entry.min_version, entry.max_version) for entry in response.api_keys}
 
 
-def connector(client_id: str, clock: Clock, timeout_ms: int, wrap: SocketWrapper | None = None) -> Connect:
+def connector(
+    client_id: str, clock: Clock, timeout_ms: int, wrap: SocketWrapper | None = None, check: PeerCheck | None = None
+) -> Connect:
     """Connections that go on counting correlation ids over reconnects; `wrap` adds TLS or SASL."""
     ids = CorrelationIds()
     openings: Openings = set()
@@ -179,6 +182,8 @@ def connector(client_id: str, clock: Clock, timeout_ms: int, wrap: SocketWrapper
             timeout_ms,
             correlation_ids=ids,
             wrap=wrap,
+            check=check,
+            broker_id=node.id,
             openings=openings,
         )
 

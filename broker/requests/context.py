@@ -7,6 +7,7 @@ order. Handlers run only after request processing is enabled, when every field i
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.broker.cluster.features import Features
@@ -18,6 +19,7 @@ from odradek.broker.requests.parking import Parking
 from odradek.broker.requests.read_ahead import ReadAhead
 from odradek.broker.security.revocations import Revocations
 from odradek.controller.feature_levels import TIERED_STORAGE
+from odradek.network.client.peer_check import PeerCheck
 from odradek.timer.worker import Workers
 
 if TYPE_CHECKING:
@@ -165,6 +167,11 @@ class BrokerContext:
         """Called with the epochs of each UpdateMetadata request that is about to be applied."""
         self.apply_group_configs: Callable[[str], None] = lambda group_id: None
         """Applies the stored configs of a group without waiting for their notification. It waits for ZooKeeper."""
+
+    @cached_property
+    def peer_check(self) -> PeerCheck:
+        """The check of this broker's connections to other brokers."""
+        return PeerCheck(self.cluster_id, self.clock)
 
     @property
     def is_controller(self) -> bool:

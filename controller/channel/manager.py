@@ -17,8 +17,9 @@ from odradek.controller.channel.interface import ResponseCallback
 from odradek.controller.config import ControllerConfig
 from odradek.controller.zk.znodes.payloads import BrokerInfo
 from odradek.network.client.connection import CorrelationIds
+from odradek.network.client.peer_check import PeerCheck
 from odradek.network.client.peer_connection import Openings, PeerConnection
-from odradek.network.protocol.errors import ProtocolError
+from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.message import Request, Response
 from odradek.network.socket_wrappers import SocketWrapper
 from odradek.reporting.metrics import NULL_METRICS
@@ -37,6 +38,9 @@ RETRY_BACKOFF_MS = 100
 
 class BrokerConnection(Protocol):
     """A connection to one broker. Every method but `close` is called by one thread."""
+
+    @property
+    def closed(self) -> bool: ...
 
     def call(self, message: Request, version: int) -> Response:
         """Send and wait for the response; raises `OSError` or `ProtocolError`."""
@@ -109,6 +113,7 @@ class BrokerChannel:
             request, version, callback, queued_ns = self._queue[0]
         try:
             response = self._connected().call(request, version)
+            self._check_epoch(request, response)
         except (OSError, ProtocolError) as error:
             self._disconnect()
             # A broker is registered before it listens and after it has stopped to. No other failure is normal.
@@ -132,8 +137,17 @@ class BrokerChannel:
             callback(response)
         return 0
 
+    def _check_epoch(self, request: Request, response: Response) -> None:
+        """Raise `OSError` if the peer has refused the epoch of this channel's broker, so that the request is repeated.
+
+        The peer is then another broker, or the broker has registered again and this channel is about to be replaced.
+        """
+        is_refused = getattr(response, "error_code", 0) == ErrorCode.STALE_BROKER_EPOCH
+        if is_refused and getattr(request, "broker_epoch", -1) == self.broker.epoch:
+            raise ConnectionAbortedError(f"the peer has refused the broker epoch {self.broker.epoch}")
+
     def _connected(self) -> BrokerConnection:
-        if self._connection is None:
+        if self._connection is None or self._connection.closed:
             connection = self._connect(self.broker)
             with self._lock:
                 self._connection = connection
@@ -214,7 +228,9 @@ class ChannelManager:
             channel.close()
 
 
-def connector(config: ControllerConfig, clock: Clock, wrap: SocketWrapper | None = None) -> Connect:
+def connector(
+    config: ControllerConfig, clock: Clock, wrap: SocketWrapper | None = None, check: PeerCheck | None = None
+) -> Connect:
     """How to reach a broker: its control-plane or inter-broker listener; `wrap` adds TLS or SASL.
 
     The client id is the controller's id. Correlation ids go on counting when a broker is connected to again.
@@ -235,6 +251,8 @@ def connector(config: ControllerConfig, clock: Clock, wrap: SocketWrapper | None
             config.request_timeout_ms,
             correlation_ids=ids.setdefault(broker.id, CorrelationIds()),
             wrap=wrap,
+            check=check,
+            broker_id=broker.id,
             openings=openings,
         )
 

@@ -2,6 +2,7 @@
 
 The constructor does no I/O, so the owner can store the connection where other threads find it before anything blocks.
 The first request opens it on a separate thread, because nothing wakes a call to a resolver, a KDC or a token endpoint.
+That request is sent only after `PeerCheck` has asked who the peer is. Each connection resolves the name anew.
 """
 
 from __future__ import annotations
@@ -9,14 +10,17 @@ from __future__ import annotations
 import contextlib
 import socket
 import threading
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.network.background_calls import run_in_background
 from odradek.network.client.connection import Connection, RequestTimedOut
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.socket_wrappers import ConnectionFailed
 
 if TYPE_CHECKING:
     from odradek.network.client.connection import Dial
+    from odradek.network.client.peer_check import PeerCheck
     from odradek.network.protocol.message import Request
 
 MAX_ABANDONED: Final = 4
@@ -32,8 +36,18 @@ class PeerConnection(Connection):
     One thread at a time sends requests. The first request raises what the constructor of `Connection` would.
     """
 
-    def __init__(self, *arguments: Any, openings: Openings | None = None, **named: Any) -> None:
-        super().__init__(*arguments, **named)
+    def __init__(
+        self,
+        *arguments: Any,
+        check: PeerCheck | None = None,
+        broker_id: int = -1,
+        openings: Openings | None = None,
+        **named: Any,
+    ) -> None:
+        """With a `check`, the peer has to be the broker `broker_id`."""
+        super().__init__(*arguments, rotation=0 if check is None else check.misses[broker_id], **named)
+        self._check, self._broker_id = check, broker_id
+        self._is_ready = self._is_proven = False
         self._openings = set() if openings is None else openings
         self._changed = threading.Condition()
         self._is_started = self._is_open = False
@@ -46,15 +60,19 @@ class PeerConnection(Connection):
     def call(self, message: Request, version: int, timeout_ms: int | None = None) -> Any:
         """Wait until the connection is open, send one request and return its response.
 
-        `timeout_ms` also limits the wait for the opening, which then continues for the next request.
+        `timeout_ms` also limits the wait for the opening, which then continues for the next request. If a peer that
+        could not tell who it is refuses a broker epoch, it may be another broker, so the connection is closed.
         """
-        if not self._is_open:
-            self._await_open(timeout_ms)
-        return super().call(message, version, timeout_ms)
+        if not self._is_ready:
+            self._prepare(timeout_ms)
+        response = super().call(message, version, timeout_ms)
+        if not self._is_proven and getattr(response, "error_code", 0) == ErrorCode.STALE_BROKER_EPOCH:
+            self.close()
+        return response
 
     def send_request(self, message: Request, version: int, *, answered: bool = True) -> int:
-        if not self._is_open:
-            self._await_open(None)
+        if not self._is_ready:
+            self._prepare(None)
         return super().send_request(message, version, answered=answered)
 
     def close(self) -> None:
@@ -67,6 +85,18 @@ class PeerConnection(Connection):
                 with contextlib.suppress(OSError):
                     self._duplicate.shutdown(socket.SHUT_RDWR)
             self._changed.notify_all()
+
+    def _prepare(self, timeout_ms: int | None) -> None:
+        """Wait until the connection is open, and check its peer."""
+        self._await_open(timeout_ms)
+        self._is_ready = True  # for the check's own requests
+        if self._check is not None:
+            ask = partial(super().call, timeout_ms=timeout_ms)
+            try:
+                self._is_proven = self._check.proves(ask, self._broker_id, f"{self.host}:{self.port}")
+            except BaseException:
+                self.close()
+                raise
 
     def _await_open(self, timeout_ms: int | None) -> None:
         where = f"{self.host}:{self.port}"

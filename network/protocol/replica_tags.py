@@ -27,6 +27,8 @@ It travels in one tagged field of Kafka's messages, which Apache Kafka and earli
 | its response                         | `HeldBack`                                                     |
 | DeleteRecords request without topics | `GiveUp`                                                       |
 | its response                         | `GivenUp`                                                      |
+| ApiVersions request                  | empty: a broker asks whom it has reached                       |
+| its response                         | `Identity`                                                     |
 """
 
 from __future__ import annotations
@@ -421,6 +423,13 @@ class GivenUp(Message, flexible=0):
     error_code: int = int16()
     error_message: str = string()
     offsets: list[Offsets] = array(Offsets)
+
+
+class Identity(Message, flexible=0):
+    """Who serves a connection."""
+
+    cluster_id: str = string()
+    broker_id: int = int32()
 
 
 def tags_of(message: Message, tag: int = TAG) -> dict[int, bytes]:

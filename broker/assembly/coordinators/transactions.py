@@ -70,6 +70,8 @@ class PeerConnections:
             self._broker.clock,
             socket_timeout_ms=config.get_int("request.timeout.ms"),
             wrap=self._broker.peer_security.inter_broker,
+            check=self._broker.peer_check,
+            broker_id=broker_id,
             openings=self._openings,
         )
         with self._lock:

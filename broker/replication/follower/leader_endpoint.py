@@ -16,6 +16,7 @@ from odradek.broker.replication.follower.session import Answer, FetchSessionClie
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import CorrelationIds
+from odradek.network.client.peer_check import PeerCheck
 from odradek.network.client.peer_connection import Openings, PeerConnection
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.codec.rows import Row
@@ -64,8 +65,8 @@ class LeaderConnection(PeerConnection):
 
     def fetch(self, request: Row, version: int) -> Row:
         """`call` for the rows of a Fetch request and its response."""
-        if not self._is_open:
-            self._await_open(None)
+        if not self._is_ready:
+            self._prepare(None)
         self._begin_use()
         try:
             if self._session is not None and self._session.is_due():
@@ -205,6 +206,7 @@ class RemoteLeader:
         receive_buffer_bytes: int,
         wrap: SocketWrapper | None = None,
         *,
+        check: PeerCheck | None = None,
         openings: Openings | None = None,
     ) -> None:
         """`wrap` adds TLS or SASL to each connection."""
@@ -221,6 +223,7 @@ class RemoteLeader:
         self._timeouts = (connect_timeout_ms, request_timeout_ms)
         self._receive_buffer_bytes = receive_buffer_bytes
         self._wrap = wrap
+        self._check = check
         self._openings = openings
         self._ids = CorrelationIds()
         self._connection: LeaderConnection | None = None
@@ -322,6 +325,8 @@ class RemoteLeader:
                 correlation_ids=self._ids,
                 receive_buffer_bytes=self._receive_buffer_bytes,
                 wrap=self._wrap,
+                check=self._check,
+                broker_id=self.leader_id,
                 openings=self._openings,
             )
             if self._closed:

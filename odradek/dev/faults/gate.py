@@ -34,6 +34,7 @@ from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsResult
 from odradek.network.protocol.messages.fetch import FetchResponse
 from odradek.network.protocol.messages.metadata import MetadataRequestTopic
+from odradek.network.protocol.replica_tags import is_tagged
 from odradek.network.server.requests.inline import GroupHandler, InlineRule, Predicate
 from odradek.network.server.requests.request import Request
 
@@ -151,7 +152,8 @@ class Gate:
         ):
             return False
         try:
-            return request.message is not None
+            message = request.message  # a broker tags its first request, which may precede the metadata that lists it
+            return message is not None and not (header.api_key == ApiKey.API_VERSIONS and is_tagged(message))
         except ProtocolError:
             return False
 

@@ -353,6 +353,7 @@ class Cluster:
 
     def heal(self) -> None:
         self.net.cut.clear()
+        self.net.crossed.clear()
 
 
 def _current() -> Process:

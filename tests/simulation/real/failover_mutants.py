@@ -8,6 +8,7 @@ from odradek.broker.api import update_metadata
 from odradek.broker.replication import become_leader_or_follower
 from odradek.broker.replication import partition as partitions
 from odradek.broker.replication.follower.fetcher import ReplicaFetcher
+from odradek.broker.replication.follower.leader_endpoint import LeaderConnection
 from odradek.broker.replication.follower.truncation import alignment
 from odradek.broker.replication.follower.truncation.target import OffsetTruncationState
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent
@@ -15,6 +16,7 @@ from odradek.broker.replication.isr.state import CommittedIsr, IsrPhase, Pending
 from odradek.broker.replication.leader import isr_changes as leader_isr_changes
 from odradek.broker.replication.leader import partition_reads
 from odradek.broker.replication.partition import Partition
+from odradek.controller.channel.manager import BrokerChannel
 from odradek.controller.context import ControllerContext
 from odradek.controller.controller import Controller
 from odradek.controller.elections import rules
@@ -26,6 +28,7 @@ from odradek.controller.state_machines import replicas
 from odradek.controller.zk.znodes.access import UNFENCED, ZnodeAccess
 from odradek.controller.zk.znodes.payloads import PartitionState
 from odradek.log.partition.local.offset_metadata import LogOffsetMetadata
+from odradek.network.client.peer_check import PeerCheck
 from odradek.network.protocol.errors import ErrorCode
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations
@@ -295,3 +298,21 @@ def a_diverging_fetch_counts_as_progress(patch):
         return result
 
     patch.setattr(partition_reads, "read_records", read)
+
+
+# -- crossed addresses -------------------------------------------------------------------------------------------------
+
+
+@mutation(Invariant.KEPT_COPIES, failovers.two_brokers_swap_addresses_and_the_partition_moves_off_one)
+def the_controller_does_not_check_its_peers(patch):
+    patch.setattr(PeerCheck, "proves", lambda *_: False)
+
+
+@mutation(Invariant.REPLICAS_RECOVER, failovers.a_follower_reaches_another_broker_than_its_leader)
+def a_follower_does_not_check_its_leader(patch):
+    patch.setattr(LeaderConnection, "_prepare", LeaderConnection._await_open)
+
+
+@mutation(Invariant.REPLICAS_RECOVER, failovers.the_controller_reaches_another_broker_that_cannot_tell_who_it_is)
+def a_request_whose_broker_epoch_is_refused_counts_as_delivered(patch):
+    patch.setattr(BrokerChannel, "_check_epoch", lambda *_: None)

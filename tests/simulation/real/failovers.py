@@ -9,6 +9,7 @@ from __future__ import annotations
 from functools import wraps
 from types import SimpleNamespace
 
+from odradek.broker.api import api_versions
 from odradek.controller.zk.ops import Delete, SetData
 from odradek.controller.zk.znodes import paths
 from odradek.network.protocol.api import ApiKey
@@ -346,3 +347,44 @@ def one_follower_has_a_record_before_the_other(site):
     _cut(site, 1, 3)
     _append(site)
     site.cluster.runtime.run_for(500)
+
+
+# -- crossed addresses -------------------------------------------------------------------------------------------------
+
+
+def _restart_with_stale_dns(site, crossed):
+    """Broker 3 leads afterwards, and broker 2 has the newest broker epoch."""
+    site.begin(4)
+    site.stop(1, 2)
+    site.cluster.net.crossed = {f"broker-{meant}": f"broker-{reached}" for meant, reached in crossed.items()}
+    site.start(1, 2)
+    site.cluster.runtime.run_for(1_000)
+
+
+@script
+def two_brokers_swap_addresses_and_the_partition_moves_off_one(site):
+    _restart_with_stale_dns(site, {1: 2, 2: 1})
+    site.cluster.heal()
+    site.cluster.runtime.run_for(1_000)
+    _reassign(site, [3, 1])
+    site.cluster.runtime.run_for(2_000)
+    if site.stored(1, "*.log") != site.values:
+        raise InvariantBroken(Invariant.KEPT_COPIES, "broker 1 has deleted its replica in place of broker 2")
+
+
+@script
+def a_follower_reaches_another_broker_than_its_leader(site):
+    site.begin(4)
+    net = site.cluster.net
+    net.crossed = {"broker-1": "broker-4"}
+    for link in [
+        each for each in net.links if (each.client.name, each.server_process.name) == ("broker-2", "broker-1")
+    ]:
+        link.reset()
+    site.cluster.runtime.run_for(1_000)
+
+
+@script
+def the_controller_reaches_another_broker_that_cannot_tell_who_it_is(site):
+    site.patch(api_versions, "is_tagged", lambda request: False)
+    _restart_with_stale_dns(site, {1: 2})

@@ -47,6 +47,8 @@ class Net:
         self.listeners: dict[tuple[str, int], Listener] = {}
         self.cut: set[tuple[str, str]] = set()
         """(from, to) by the names of processes."""
+        self.crossed: dict[str, str] = {}
+        """The host that brokers reach in place of another, since their DNS is stale."""
         self.links: list[Link] = []
         self.watch_delay_ms: dict[str, float] = {}
         """How much later than others a process hears what it watches in ZooKeeper: its thread for that is slow."""
@@ -230,7 +232,8 @@ def socket_module(net: Net) -> Any:
         return SimSocket(net, current.process)
 
     def getaddrinfo(host: str, port: int, **_: Any) -> list[Any]:
-        return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", (host, port))]
+        is_broker = hasattr(runtime().current.process, "broker")
+        return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", (net.crossed.get(host, host) if is_broker else host, port))]
 
     names = ("SOCK_STREAM", "SOL_SOCKET", "SO_RCVBUF", "IPPROTO_TCP", "TCP_NODELAY", "SO_KEEPALIVE", "SHUT_RDWR")
     constants = {name: getattr(socket, name) for name in names}

@@ -35,6 +35,7 @@ STORIES = (
     "late orders",
     "blackout",
     "lost answers",
+    "crossed addresses",
 )
 LAST = "lost answers"
 """What is told to some at the end, when all is well again."""
@@ -87,6 +88,7 @@ class Stories:
             "late orders": self._late_orders,
             "blackout": self._blackout,
             "lost answers": self._lost_answers,
+            "crossed addresses": self._crossed_addresses,
             "deposed leader": self._deposed_leader,
             "controller restarts": self._controller_restarts,
         }
@@ -119,6 +121,24 @@ class Stories:
         self._part(leader, follower)
         self._cluster.runtime.run_for(rng.randint(300, 4_000))
         self._leave(leader, rng)
+        return True
+
+    def _crossed_addresses(self, partition: TopicPartition, rng: Random) -> bool:
+        """The leader and a follower restart with each other's address, and DNS is late."""
+        leader, followers = self._leader_and_followers(partition)
+        if leader is None or not followers:
+            return False
+        cluster, pair = self._cluster, (leader, rng.choice(followers))
+        if not all(map(is_healthy, pair)):
+            return False
+        cluster.note(f"{pair[0].host} and {pair[1].host} are killed, and start with each other's address")
+        for broker, other in (pair, pair[::-1]):
+            broker.kill()
+            cluster.net.crossed[broker.host] = other.host
+            broker.start()
+        cluster.runtime.run_for(rng.randint(500, 5_000))
+        cluster.note("DNS has the new addresses")
+        cluster.net.crossed.clear()
         return True
 
     def _follower_returns(self, partition: TopicPartition, rng: Random) -> bool:

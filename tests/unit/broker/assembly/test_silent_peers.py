@@ -128,7 +128,9 @@ class Site:
 
     def connections(self):
         security = SimpleNamespace(inter_broker=self.wrap)
-        context = SimpleNamespace(config=self.config, metadata_cache=self.cache, clock=CLOCK, peer_security=security)
+        context = SimpleNamespace(
+            config=self.config, metadata_cache=self.cache, clock=CLOCK, peer_security=security, peer_check=None
+        )
         return self.stack.enter_context(closing(PeerConnections(context, "test")))
 
 
