@@ -20,6 +20,7 @@ from odradek.log.cleaner.threads import MIN_MAP_BYTES_PER_THREAD, CleanerConfig
 from odradek.log.config import BY_MACHINES, LogConfig
 from odradek.log.management.settings import LogManagerSettings
 from odradek.log.producers.state import ProducerStateConfig
+from odradek.network import subnets
 from odradek.network.server.config import ListenerConfig, SocketServerConfig
 from odradek.network.server.limits.connection_quotas import UNLIMITED
 from odradek.platform.limits import memory_limit
@@ -185,7 +186,7 @@ def supported_features(config: KafkaConfig, finalized: Container[str] = ()) -> d
     broker, which may run as long as no topic is tiered.
     """
     has_tiering = config.get_bool("remote.log.storage.system.enable") or TIERED_STORAGE in finalized
-    names = [KAFKA4, TIERED_STORAGE] if has_tiering else [KAFKA4]
+    names = [KAFKA4, subnets.FEATURE, *([TIERED_STORAGE] if has_tiering else [])]
     return {name: {"min_version": 1, "max_version": 1} for name in names} if config.version.at_least("3.9-IV0") else {}
 
 

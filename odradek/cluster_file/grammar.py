@@ -49,7 +49,7 @@ _ACL = KeysForm(
         "operations": _one_or_more("What is allowed or denied.", OPERATION),
         "permission": PERMISSION,
         "pattern": PATTERN,
-        "host": TextForm("The client's IP address. Default: any.", _ANY),
+        "host": TextForm("The client's IP address, or a subnet such as 10.0.0.0/8. Default: any.", _ANY),
     },
     required=("operations",),
 )

@@ -435,7 +435,7 @@ def test_alter_changes_nothing_if_a_part_is_refused(cluster: Cluster, topic: str
         ("--topic a --group pay.* --pattern prefixed", "use `--group pay. --pattern prefixed`"),
         ("--transactional-id *-eu", "--pattern prefixed"),
         ("--topic * --pattern prefixed", "omit --pattern"),
-        ("--topic pay --host 10.0.*", "repeat --host"),
+        ("--topic pay --host 10.0.*", "write a subnet"),
     ],
 )
 def test_an_acl_whose_star_would_match_nothing_is_refused(cluster: Cluster, options: str, advice: str) -> None:

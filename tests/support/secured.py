@@ -119,9 +119,11 @@ class World:
         except ConnectionFailed:
             return CLOSED
         if ask.api == ApiKey.API_VERSIONS:
-            # Odradek also names the kafka4 feature, and the APIs that it refuses without it.
+            # Odradek also names its own features, and the APIs that it refuses without kafka4.
             response.api_keys = [each for each in response.api_keys if each.api_key < ApiKey.SHARE_GROUP_HEARTBEAT]
-            response.supported_features = [each for each in response.supported_features if each.name != "kafka4"]
+            response.supported_features = [
+                each for each in response.supported_features if each.name not in ("kafka4", "acl-subnets")
+            ]
         return gist(response)
 
     def close(self) -> None:

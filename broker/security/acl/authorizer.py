@@ -30,6 +30,7 @@ from odradek.broker.security.acl.store import AclStore, Change
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.network.protocol.api import API
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.subnets import FEATURE, is_subnet, subnet_refusal
 
 if TYPE_CHECKING:
     from odradek.controller.zk.client import ZkClient
@@ -108,6 +109,7 @@ class AclAuthorizer:
         `knows_prefixes` says that `inter.broker.protocol.version` is 2.0-IV1 or newer, so that every broker understands
         prefixed ACLs.
         """
+        self._zk = zk
         self._super_users = super_users
         self._knows_prefixes = knows_prefixes
         self._index = AclIndex(allow_if_no_acl)
@@ -196,7 +198,8 @@ class AclAuthorizer:
         self, bindings: Sequence[Binding], on_existing: Callable[[Iterable[Binding]], None] = lambda _: None
     ) -> list[ApiError | None]:
         """Add ACLs, and return the error or None for each. Those that exist already go to `on_existing`."""
-        errors: list[ApiError | None] = [self._fault(binding) for binding in bindings]
+        lacking = self._without_subnets() if any(is_subnet(each.entry.host) for each in bindings) else []
+        errors: list[ApiError | None] = [self._fault(binding, lacking) for binding in bindings]
         by_pattern: dict[Pattern, list[int]] = {}
         for number, binding in enumerate(bindings):
             if errors[number] is None:
@@ -211,7 +214,12 @@ class AclAuthorizer:
                 errors[number] = failures.get(pattern)
         return errors
 
-    def _fault(self, binding: Binding) -> ApiError | None:
+    def _without_subnets(self) -> list[int]:
+        """The registered brokers that would ignore an ACL for a subnet. Raises `ZkError`."""
+        self._zk.sync()
+        return [each.id for each in self._zk.brokers().values() if FEATURE not in each.features]
+
+    def _fault(self, binding: Binding, without_subnets: Sequence[int]) -> ApiError | None:
         pattern, entry = binding
         if (
             pattern.resource_type not in TYPE_NAMES
@@ -226,7 +234,7 @@ class AclAuthorizer:
             check_principal(entry.principal)
         except ValueError:
             return ApiError(ErrorCode.UNKNOWN_SERVER_ERROR)
-        return None
+        return subnet_refusal(entry.host, without_subnets) if is_subnet(entry.host) else None
 
     def delete_acls(self, filters: Sequence[BindingFilter]) -> list[Deletion]:
         """Remove the ACLs that match each filter. An ACL is listed under its first filter. Raises `ZkError`."""

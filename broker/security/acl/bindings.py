@@ -59,7 +59,7 @@ class Pattern(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """Who may or may not do what; the principal as `Type:name`, the host as an IP's text or `*`."""
+    """Who may or may not do what; the principal as `Type:name`, the host as an address, a subnet or `*`."""
 
     principal: str
     host: str

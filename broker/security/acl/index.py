@@ -2,21 +2,29 @@
 
 An operation on a resource is denied if an ACL that bears on the resource denies it, else allowed if one allows it or an
 operation that implies it. An ACL bears on a resource if its pattern is the name itself, `*`, or a prefix of the name;
-its principal that of the caller or `User:*`; its host the caller's or `*`; its operation the one asked for, or ALL.
+its principal that of the caller or `User:*`; its host the caller's, a subnet that contains it, or `*`; its operation
+the one asked for, or ALL.
 
 The index has for each (resource type, principal, host) the patterns by name, each with two bit fields: what is allowed
-and what is denied. A caller is one of four such subjects, so a decision takes four lookups, and in those that exist one
-by name, one by `*` and one for each length that prefixes have. Decisions are kept until the next change.
+and what is denied. A caller is one of four such subjects, and of two more for each subnet that contains it. So a
+decision takes a lookup for each, and in those that exist one by name, one by `*` and one for each length that prefixes
+have. Decisions are kept until the next change.
 """
 
 from __future__ import annotations
 
+import ipaddress
 import threading
 from collections import Counter
+from collections.abc import Iterable
+from contextlib import suppress
+from itertools import product
 from typing import Final
 
 from odradek.broker.security.acl.bindings import ALL_OPERATIONS, ALLOW, EVERYBODY, LITERAL, WILDCARD, Entry, Pattern
 from odradek.broker.security.authorization import Operation
+from odradek.network.protocol.errors import ApiError
+from odradek.network.subnets import Subnet, is_subnet, parse_subnet
 
 KEPT_DECISIONS: Final = 20_000
 """When there are as many, all are forgotten."""
@@ -37,6 +45,8 @@ _ALLOWING: Final = {
 
 Bits = tuple[int, int]
 """What is allowed and what is denied; bit n is the operation of code n."""
+_Subject = tuple[int, str, str]
+"""A resource type, a principal and a host."""
 
 
 class _Patterns:
@@ -73,6 +83,40 @@ class _Patterns:
         return not self.literal and not self.prefixed
 
 
+class _Subnets:
+    """The subnets that ACLs name, by their texts. One that is malformed, as earlier releases allowed, has no client."""
+
+    def __init__(self) -> None:
+        self.parsed: dict[str, Subnet] = {}
+        self._uses: Counter[str] = Counter()
+        self._around: dict[str, list[str]] = {}
+
+    def count(self, host: str, change: int) -> None:
+        """Note that one subject more or less has this subnet."""
+        self._uses[host] += change
+        if not self._uses[host]:
+            del self._uses[host]
+            self.parsed.pop(host, None)
+        elif host not in self.parsed:
+            with suppress(ApiError):
+                self.parsed[host] = parse_subnet(host)
+        self._around = {}
+
+    def around(self, host: str) -> list[str]:
+        """The subnets that contain a client's address. It takes no lock."""
+        kept = self._around
+        if (found := kept.get(host)) is None:
+            try:
+                address = ipaddress.ip_address(host)
+            except ValueError:
+                return []
+            address = getattr(address, "ipv4_mapped", None) or address
+            if len(kept) >= KEPT_DECISIONS:
+                kept.clear()
+            found = kept[host] = [text for text, subnet in self.parsed.copy().items() if address in subnet]
+        return found
+
+
 class AclIndex:
     """All ACLs, and what follows from them. `put` from any thread; a decision takes no lock.
 
@@ -83,8 +127,9 @@ class AclIndex:
         self._allow_if_no_acl = allow_if_no_acl
         self._lock = threading.Lock()
         self._entries: dict[Pattern, frozenset[Entry]] = {}
-        self._subjects: dict[tuple[int, str, str], _Patterns] = {}
+        self._subjects: dict[_Subject, _Patterns] = {}
         self._names: dict[int, _Patterns] = {}
+        self._subnets = _Subnets()
         self._kept: dict[tuple[int, int, str, str, str], bool] = {}
         self.version = 0
         """Grows after each change has taken effect."""
@@ -117,10 +162,13 @@ class AclIndex:
             bits[entry.principal, entry.host] = (allowed, denied)
         for principal, host in {(entry.principal, entry.host) for entry in old} | bits.keys():
             key = (pattern.resource_type, principal, host)
+            is_new = key not in self._subjects
             subject = self._subjects.setdefault(key, _Patterns())
             subject.put(pattern, bits.get((principal, host)))
             if subject.is_empty:
                 del self._subjects[key]
+            if is_subnet(host):
+                self._subnets.count(host, is_new - subject.is_empty)
 
     def snapshot(self) -> dict[Pattern, frozenset[Entry]]:
         """All ACLs by pattern."""
@@ -146,16 +194,17 @@ class AclIndex:
         return known
 
     def _decide(self, principal: str, host: str, operation: Operation, resource_type: int, name: str) -> bool:
-        # One function without calls: it runs for every topic that is new to a client.
+        # Without subnets, it makes no call: it runs for every topic that is new to a client.
         subjects = self._subjects
         allowed = denied = 0
         size = len(name)
-        for key in (
+        keys: Iterable[_Subject] = (
             (resource_type, principal, host),
             (resource_type, principal, WILDCARD),
             (resource_type, EVERYBODY, host),
             (resource_type, EVERYBODY, WILDCARD),
-        ):
+        )
+        for key in self._keys_of(principal, host, resource_type) if self._subnets.parsed else keys:
             subject = subjects.get(key)
             if subject is None:
                 continue
@@ -186,7 +235,7 @@ class AclIndex:
             return self._decide_any(principal, host, _ONE[operation], resource_type)
 
     def _decide_any(self, principal: str, host: str, one: int, resource_type: int) -> bool:
-        subjects = self._subjects_of(principal, host, resource_type)
+        subjects = list(filter(None, map(self._subjects.get, self._keys_of(principal, host, resource_type))))
         if any(subject.literal.get(WILDCARD, (0, 0))[1] & one for subject in subjects):
             return False
         if self._allow_if_no_acl:
@@ -206,15 +255,9 @@ class AclIndex:
                     return True
         return False
 
-    def _subjects_of(self, principal: str, host: str, resource_type: int) -> list[_Patterns]:
-        subjects = self._subjects
-        found = (
-            subjects.get((resource_type, principal, host)),
-            subjects.get((resource_type, principal, WILDCARD)),
-            subjects.get((resource_type, EVERYBODY, host)),
-            subjects.get((resource_type, EVERYBODY, WILDCARD)),
-        )
-        return [subject for subject in found if subject is not None]
+    def _keys_of(self, principal: str, host: str, resource_type: int) -> Iterable[_Subject]:
+        subnets = self._subnets.around(host) if self._subnets.parsed else ()
+        return product((resource_type,), (principal, EVERYBODY), (host, WILDCARD, *subnets))
 
     def _bears_on(self, resource_type: int, name: str) -> bool:
         patterns = self._names.get(resource_type)

@@ -90,7 +90,13 @@ def _resources(options: dict[str, Any]) -> list[tuple[str, str]]:
     metavar="User:NAME",
     help="The principal, such as User:alice. `User:*` matches every user.",
 )
-@click.option("--host", "hosts", multiple=True, metavar="IP", help="The client's IP address. Default: any host.")
+@click.option(
+    "--host",
+    "hosts",
+    multiple=True,
+    metavar="IP",
+    help="The client's IP address, or a subnet such as 10.0.0.0/8. Default: any host.",
+)
 @click.option(
     "--operation",
     "operations",
@@ -248,7 +254,9 @@ def _check_stars(options: dict[str, Any], pattern: str | None, principals: Itera
                 )
     for host in hosts:
         if "*" in host and host != "*":
-            raise CommandError(f"the * in --host {host!r} is no wildcard; repeat --host for each address", exit_code=2)
+            raise CommandError(
+                f"the * in --host {host!r} is no wildcard; write a subnet, such as 10.0.0.0/8", exit_code=2
+            )
     for principal in principals:  # the name in a certificate can have a star
         if "*" in principal and principal.partition(":")[2] != "*":
             warn(f"the * in --principal {principal!r} is no wildcard, so the ACL applies to exactly this name")

@@ -9,9 +9,12 @@ from typing import Any, NamedTuple
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.message import Request
+from odradek.network.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
+from odradek.network.subnets import FEATURE, is_subnet, subnet_refusal
+from odradek.network.version import SOFTWARE_NAME, VERSION
 
 LITERAL, PREFIXED, ALLOW, DENY = "literal", "prefixed", "allow", "deny"
 CLUSTER_NAME = "kafka-cluster"
@@ -28,6 +31,7 @@ OPERATIONS = {
 }  # fmt: skip
 ANY = 1
 _NO_ZNODE = re.compile("/|^[.]{0,2}\\Z|[\x00-\x1f\x7f-\x9f\ud800-\uf8ff\ufff0-\U0010ffff]")
+_METADATA_VERSION_WITH_SUBNETS = 32
 _RESOURCE_NAMES, _PATTERN_NAMES, _PERMISSION_NAMES, _OPERATION_NAMES = (
     {code: name for name, code in table.items()} for table in (RESOURCES, PATTERNS, PERMISSIONS, OPERATIONS)
 )
@@ -110,8 +114,27 @@ def list_acls(call: Callable[[Request], Any], wanted: DeleteAclsFilter | None = 
     }
 
 
+def subnet_refusals(client: ClusterClient, rules: Sequence[AclRule]) -> list[ApiError | None]:
+    """Why each ACL's subnet is malformed or would be ignored. Earlier brokers accept such an ACL without a word."""
+    brokers = sorted(client.brokers()) if any(is_subnet(each.host) for each in rules) else []
+    request = ApiVersionsRequest(client_software_name=SOFTWARE_NAME, client_software_version=VERSION)
+    lacking = [broker for broker in brokers if not _matches_subnets(client.call_broker(broker, request))]
+    return [subnet_refusal(each.host, lacking) if is_subnet(each.host) else None for each in rules]
+
+
+def _matches_subnets(versions: ApiVersionsResponse) -> bool:
+    levels = {each.name: each.max_version_level for each in versions.finalized_features}
+    is_kafka_4_4 = levels.get("metadata.version", 0) >= _METADATA_VERSION_WITH_SUBNETS
+    return is_kafka_4_4 or any(each.name == FEATURE for each in versions.supported_features)
+
+
 def create_acls(client: ClusterClient, rules: Sequence[AclRule]) -> list[tuple[int, str | None]]:
-    """Create ACLs, and return the error code and message of each."""
+    """Create ACLs, and return the error code and message of each.
+
+    If a subnet is refused, it raises ApiError and creates none, so that no grant takes effect without its denial.
+    """
+    for refusal in filter(None, subnet_refusals(client, rules)):
+        raise refusal
     creations = [
         AclCreation(
             resource_type=RESOURCES[rule.resource],

@@ -19,11 +19,13 @@ from odradek.client.admin.acls import (
     create_acls,
     delete_acls,
     list_acls,
+    subnet_refusals,
 )
 from odradek.cluster_file.edits import Drift, Edit, Findings, Objection, Phase, Site, objections
 from odradek.cluster_file.model import Declaration
 from odradek.cluster_file.sections.users import login_name
 from odradek.network.server.connections.connection_info import java_host
+from odradek.network.subnets import is_subnet
 from odradek.reporting.plurals import counted
 
 _FIRST = "with allow.everyone.if.no.acl.found, the resource's first ACL locks out all others"
@@ -35,6 +37,12 @@ _LAST = "; with allow.everyone.if.no.acl.found, the resource is then open to all
 @dataclass(frozen=True)
 class AclAddition(Edit):
     rule: AclRule
+
+    @classmethod
+    def check(cls, site: Site, edits: Sequence[Self]) -> list[Objection | None]:
+        refusals = subnet_refusals(site.client, [each.rule for each in edits])
+        found = zip(refusals, super().check(site, edits), strict=True)
+        return [denial if refusal is None else Objection(str(refusal.message)) for refusal, denial in found]
 
     @classmethod
     def send(cls, site: Site, edits: Sequence[Self]) -> list[Objection | None]:
@@ -74,10 +82,8 @@ def compare_acls(
             risk = "the principal can grant itself any right"
         else:
             risk = "" if is_new or _is_guarded(rule, guarded) else _FIRST
-        if rule.host and not _is_address(rule.host):
-            findings.notes.append(f"the host {rule.host} of an ACL is no IP address, so no client will match it")
-        elif rule.host and "/" not in rule.host and (in_full := java_host(rule.host)) != rule.host:
-            findings.notes.append(f"no client will match the host {rule.host} of an ACL; write {in_full}")
+        if rule.host not in ("", "*") and not is_subnet(rule.host):
+            findings.notes += _notes_on_address(rule.host)
         yield AclAddition(Phase.NEW_ACLS, (acl_drift(rule, None, "", risk),), rule)
     if not site.adds_only:
         surplus = {rule for rule in present - wanted if rule.principal in declaration.acls}
@@ -118,11 +124,13 @@ def _possible_logins(site: Site, rules: set[AclRule]) -> set[str]:
     } - {EVERYBODY}
 
 
-def _is_address(host: str) -> bool:
+def _notes_on_address(host: str) -> list[str]:
     try:
-        return host == "*" or bool(ipaddress.ip_network(host, strict=False))
+        ipaddress.ip_address(host)
     except ValueError:
-        return False
+        return [f"the host {host} of an ACL is no IP address, so no client will match it"]
+    in_full = java_host(host)
+    return [] if in_full == host else [f"no client will match the host {host} of an ACL; write {in_full}"]
 
 
 def _resources(rules: set[AclRule]) -> set[tuple[str, str, str]]:

@@ -72,7 +72,7 @@ def test_what_the_switch_needs(settings, message):
 
 
 def test_only_a_broker_with_a_store_supports_the_feature():
-    assert [list(supported_features(config(each))) for each in ({}, ON)] == [["kafka4"], ["kafka4", "tiered-storage"]]
+    assert ["tiered-storage" in supported_features(config(each)) for each in ({}, ON)] == [False, True]
 
 
 def test_a_setting_without_the_switch_causes_a_warning():

@@ -15,6 +15,7 @@ from tests import sized
 NAMES = ["*", "a", "ab", "abc", "abd", "b", "a*", "ä"]
 PRINCIPALS = ["User:x", "User:y", "User:*", "Group:x"]
 HOSTS = ["1.1.1.1", "2.2.2.2", "*"]
+SUBNETS = {"1.1.1.0/24": ["1.1.1.1"], "0.0.0.0/0": HOSTS[:2], "::/0": [], "1.1.1.1/99": []}
 OPERATIONS = [ALL_OPERATIONS, *Operation]
 TYPES = [ResourceType.TOPIC, ResourceType.GROUP]
 
@@ -24,7 +25,7 @@ bindings = st.builds(
     st.builds(
         Entry,
         st.sampled_from(PRINCIPALS),
-        st.sampled_from(HOSTS),
+        st.sampled_from([*HOSTS, *HOSTS, *SUBNETS]),
         st.sampled_from(OPERATIONS),
         st.sampled_from([ALLOW, ALLOW, DENY]),
     ),
@@ -50,7 +51,9 @@ def is_about(pattern: Pattern, resource_type: int, name: str) -> bool:
 
 
 def is_of(entry: Entry, principal: str, host: str) -> bool:
-    return entry.principal in (principal, "User:*") and entry.host in (host, "*")
+    return entry.principal in (principal, "User:*") and (
+        entry.host in (host, "*") or host in SUBNETS.get(entry.host, ())
+    )
 
 
 def by_the_rules(
