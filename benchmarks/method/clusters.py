@@ -13,7 +13,7 @@ from odradek.network.protocol.uuids import new_uuid, to_text
 from odradek.platform.chance import SystemChance
 from tests.reference import kraft
 from tests.reference.kafka import libraries
-from tests.support.cluster import Cluster, Kind
+from tests.support.cluster import KAFKAS_ACKS, Cluster, Kind
 
 
 def comparable_cluster(
@@ -21,9 +21,9 @@ def comparable_cluster(
 ) -> Cluster:
     """Not started. Apache Kafka's brokers will run as by its own start script, not small and half compiled as in tests.
 
-    Raises ReferenceUnavailableError.
+    Odradek serves `acks=1` as Kafka does, in any checkout. Raises ReferenceUnavailableError.
     """
-    cluster = Cluster(kinds, directory, zookeeper, settings)
+    cluster = Cluster(kinds, directory, zookeeper, {**KAFKAS_ACKS, **(settings or {})})
     for broker in cluster.brokers:
         if broker.kind == "kafka":
             broker.kafka_command = partial(kafka_command, libraries())

@@ -38,6 +38,7 @@ BROKER_SETTINGS = {
     "group.initial.rebalance.delay.ms": "0",
     "log.segment.bytes": "1073741824",
     "log.segment.delete.delay.ms": "100",
+    "odradek.acks.upgrade.enable": "false",  # as in Kafka
     "odradek.default.sync.enable": "false",  # as in Kafka
 }
 

@@ -1,7 +1,8 @@
 """Produce (key 0, versions 0-13): append record batches.
 
-acks 0 is never answered, and any failure of it closes the connection; acks 1 is answered after the local append;
-acks -1 when the in-sync replicas have the records, or at the timeout. A partition that fails does not fail the others.
+acks 0 is never answered, and any failure of it closes the connection. acks -1 is answered when the in-sync replicas
+have the records, or at the timeout. acks 1 is served as -1, or with `odradek.acks.upgrade.enable=false` answered after
+the local append. A partition that fails does not fail the others.
 A batch that would overtake its idempotent producer's refused first batch closes the connection.
 From version 3 a partition carries exactly one batch of format 2; older versions may carry older formats.
 From version 10 NOT_LEADER_OR_FOLLOWER comes with the leader that this broker knows of.

@@ -71,6 +71,7 @@ class Reconfiguration:
             "num.network.threads": self._network_threads,
             "num.recovery.threads.per.data.dir": self._recovery_threads,
             "num.replica.fetchers": self._replica_fetchers,
+            "odradek.acks.upgrade.enable": self._acks,
             "odradek.log.scrub.bytes.per.second": self._scrub_rate,
             **dict.fromkeys(
                 (
@@ -199,6 +200,9 @@ class Reconfiguration:
         cleaner = self._parts.log_manager.cleaner
         if cleaner is not None:
             cleaner.reconfigure(cleaner_config(self._parts.config))
+
+    def _acks(self) -> None:
+        self._parts.context.upgrades_acks = self._parts.config.get_bool("odradek.acks.upgrade.enable")
 
     def _scrub_rate(self) -> None:
         self._parts.log_manager.scrubber.set_rate(self._parts.config.get_int("odradek.log.scrub.bytes.per.second"))

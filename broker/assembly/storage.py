@@ -119,6 +119,7 @@ def make_storage(context: BrokerContext, scheduler: Scheduler, logs: LogManager,
     slots = config.get_int("max.incremental.fetch.session.cache.slots")
     context.fetch_bounds = Bounds(SessionCache(slots, context.clock, context.chance, context.metrics))
     context.fetch_max_bytes = config.get_int("fetch.max.bytes")
+    context.upgrades_acks = config.get_bool("odradek.acks.upgrade.enable")
     context.replica_manager, context.role_changes = manager, RoleChanges(manager)
 
 

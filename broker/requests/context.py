@@ -108,6 +108,7 @@ class BrokerContext:
     role_changes: RoleChanges
     fetch_bounds: Bounds
     fetch_max_bytes: int
+    upgrades_acks: bool
     topic_admin: TopicAdmin
     auto_topic_creation: AutoTopicCreation
     config_admin: ConfigAdmin

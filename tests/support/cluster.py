@@ -39,6 +39,8 @@ SETTINGS = {"controlled.shutdown.retry.backoff.ms": "500"}
 NO_SYNCS = {"odradek.default.sync.enable": "false"}
 """As in Kafka, a replica then has a record once it is appended."""
 SYNCS = dict.fromkeys(NO_SYNCS, "true")
+KAFKAS_ACKS = {"odradek.acks.upgrade.enable": "false"}
+"""As in Kafka, a leader then acknowledges a write with acks=1 by itself."""
 KAFKA4 = {"odradek.initial.features": "kafka4"}
 WITHOUT_KAFKA4 = {"odradek.initial.features": ""}
 _SMALL_INTERNAL_TOPICS = {
@@ -151,7 +153,7 @@ class Broker:
         # Kafka 3.9 has no share coordinator, and would describe its settings as unknown configs.
         keys = [key for key in self.settings if self.kind != "kafka" or not key.startswith("share.coordinator.")]
         is_current = (self.kind, self.python, self.tree) == ("odradek", sys.executable, ROOT)
-        written = (NO_SYNCS if is_current else {}) | {key: self.settings[key] for key in keys}
+        written = (NO_SYNCS | KAFKAS_ACKS if is_current else {}) | {key: self.settings[key] for key in keys}
         properties.write_text("".join(f"{key}={value}\n" for key, value in written.items()))
         name = f"{self.kind} broker {self.broker_id}"
         if is_current and not self.prefix and not self.environment and use_template():

@@ -8,7 +8,7 @@ from odradek.dev.cluster.brokers import small_cluster_settings
 from odradek.dev.ports import free_ports, is_listening
 from odradek.platform.children.child import ManagedProcess
 from odradek.platform.children.program import ODRADEK
-from tests.support.cluster import HOST, NO_SYNCS, SETTINGS, STOP_TIMEOUT_S
+from tests.support.cluster import HOST, KAFKAS_ACKS, NO_SYNCS, SETTINGS, STOP_TIMEOUT_S
 from tests.support.polling import eventually
 
 STEP = 3
@@ -27,6 +27,7 @@ class Machine:
             **small_cluster_settings(machines),
             **SETTINGS,
             **NO_SYNCS,
+            **KAFKAS_ACKS,
             "broker.id": broker_id,
             "listeners": f"PLAINTEXT://{self.address}",
             "log.dirs": ",".join(map(str, self.log_dirs)),

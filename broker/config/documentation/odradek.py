@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 KEYS: dict[str, str] = {
+    "odradek.acks.upgrade.enable": "Whether a write with acks=1 is served as one with acks=all, with the same wait and "
+    "the same errors. If false, the leader acknowledges it at once, as in Apache Kafka, and a crash can lose it. The "
+    "pytest fixtures, Cluster, KafkaContainer and odradek dev turn it off.",
     "odradek.client.telemetry.enable": "Whether clients can push their metrics to this broker (KIP-714), as "
     "configured by client-metrics subscriptions. The metrics appear in /metrics. Apache Kafka does not support this "
     "in ZooKeeper mode.",

@@ -249,6 +249,7 @@ _KEYS = (
     ConfigKey(
         "odradek.client.telemetry.max.series", INT, "10000", LOW, rule=between(1, 1_000_000), internal=True
     ),
+    ConfigKey("odradek.acks.upgrade.enable", BOOLEAN, "true", MEDIUM, CLUSTER_WIDE, internal=True),
     ConfigKey("odradek.console.access", STRING, "loopback", MEDIUM, rule=one_of("off", "loopback", "any"),
               internal=True),
     ConfigKey("odradek.console.hosts", LIST, "", LOW, internal=True),

@@ -1,4 +1,4 @@
-"""The rules that a Produce request meets before the log: ACLs, known partitions, and valid batches."""
+"""The rules that a Produce request meets before the log: its acks, ACLs, known partitions, and valid batches."""
 
 from __future__ import annotations
 
@@ -61,8 +61,11 @@ def admit(broker: BrokerContext, scans: Scans, budget: Budget, request: Request)
         frame = memoryview(request.frame) if request.size > _MAX_COPIED else request.frame
         row = _DECODE[version](frame, request.body_offset, budget.produce_entries)
     produce = Produce(request, row)
-    if produce.acks == FILL_ACKS:
-        return admit_copy(broker, scans.routes, budget, produce)
+    if produce.acks != -1:
+        if produce.acks == 1 and broker.upgrades_acks:
+            produce.upgrade_acks()
+        elif produce.acks == FILL_ACKS:
+            return admit_copy(broker, scans.routes, budget, produce)
     routes = scans.routes
     for sent_name, topic_id, partitions in produce.sent_topics:
         key = topic_id if version >= TOPIC_IDS_VERSION else sent_name

@@ -10,7 +10,7 @@
 A held request blocks its connection, and is later dispatched again whole. So the decision comes before any of its
 partitions is appended, and before any request behind it is gathered.
 
-After the expiry of the broker's session, the gate also makes a request with `acks=1` one with `acks=all`.
+After the expiry of the broker's session, the gate serves `acks=1` as `acks=all` even if admission has not done so.
 """
 
 from __future__ import annotations
@@ -40,8 +40,6 @@ if TYPE_CHECKING:
 logger = logging.getLogger("broker.requests.produce.holding")
 
 _ROOM: Final = "room"
-_ISR_WAIT_MS: Final = 30_000
-"""For a request with `acks=1` that names no timeout, since it expects no wait."""
 
 
 class Obstacle(NamedTuple):
@@ -114,7 +112,7 @@ class Gate:
         if produce.acks and (doubt := wait_to_write(broker, produce.request, partitions, produce.timeout_ms)):
             return doubt
         if produce.acks == 1 and any(map(broker.isolation.awaits_isr, partitions)):
-            produce.acks, produce.timeout_ms = -1, produce.timeout_ms if produce.timeout_ms > 0 else _ISR_WAIT_MS
+            produce.upgrade_acks()
         return None
 
     def _obstacles(self, produce: Produce) -> dict[Route, Obstacle]:

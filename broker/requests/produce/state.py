@@ -17,6 +17,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.server.requests.request import ParsedRequest, Request
 
 TOPIC_IDS_VERSION: Final = 13
+_ISR_WAIT_MS: Final = 30_000
 
 Topic = tuple[str, bytes, list[tuple[int, Any]]]
 """Its name and id as they were sent, and the index and records of each partition."""
@@ -56,6 +57,12 @@ class Produce(Write):
         self.topics: list[tuple[str, bytes, list[Route]]] = []
         self.transactional: dict[Route, Any] = {}
         self.costly: dict[Route, Any] = {}
+
+    def upgrade_acks(self) -> None:
+        """Serve `acks=1` as `acks=all`. Such a request expects no wait, so it may have no timeout of its own."""
+        self.acks = -1
+        if self.timeout_ms <= 0:
+            self.timeout_ms = _ISR_WAIT_MS
 
     def sent(self) -> Iterator[tuple[str | bytes, Route, Any]]:
         """Each partition's topic as the request names it, its route, and its records."""

@@ -230,6 +230,7 @@ def small_cluster_settings(brokers: int) -> dict[str, str]:
 _ONE_MACHINE = {
     "zookeeper.session.timeout.ms": "6000",
     "controlled.shutdown.retry.backoff.ms": "200",
+    "odradek.acks.upgrade.enable": "false",  # so that a test shows what Apache Kafka would lose
     "odradek.default.sync.enable": "false",
     "odradek.isolation.detection.enable": "false",
     "odradek.disk.use.root.blocks": "true",  # its ZooKeeper runs as the same user

@@ -150,7 +150,7 @@ class PlainProducer(AheadClient):
             writes.append((where, values, acks))
         responses = self.burst(leader, target, [self.produce_request(*each) for each in writes])
         for (where, values, acks), (code, offset) in zip(writes, map(_outcome, responses), strict=True):
-            if acks == -1 and code is ErrorCode.NONE:
+            if acks and code is ErrorCode.NONE:
                 self.history.acknowledged(*where, offset, values)
         return True if code is ErrorCode.NONE else None
 

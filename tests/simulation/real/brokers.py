@@ -45,8 +45,10 @@ ALL_LOCKS_EVERY = 4
 _decode_state = lru_cache(maxsize=256)(decode_partition_state)
 
 SYNCS = "odradek.default.sync.enable"
+ACKS_UPGRADE = "odradek.acks.upgrade.enable"
 CONFIG = {
     SYNCS: "true",
+    ACKS_UPGRADE: "false",  # scripts need records that only the leader has; drawn runs have the default
     "zookeeper.connect": "simulation",
     "zookeeper.session.timeout.ms": str(SESSION_MS),
     "num.io.threads": "3",

@@ -16,6 +16,7 @@ from odradek.broker.replication.isr.state import CommittedIsr, IsrPhase, Pending
 from odradek.broker.replication.leader import isr_changes as leader_isr_changes
 from odradek.broker.replication.leader import partition_reads
 from odradek.broker.replication.partition import Partition
+from odradek.broker.requests.produce.state import Produce
 from odradek.controller.channel.manager import BrokerChannel
 from odradek.controller.context import ControllerContext
 from odradek.controller.controller import Controller
@@ -298,6 +299,11 @@ def a_diverging_fetch_counts_as_progress(patch):
         return result
 
     patch.setattr(partition_reads, "read_records", read)
+
+
+@mutation(Invariant.DURABILITY, failovers.the_leader_is_killed_while_a_write_with_acks_1_has_reached_no_follower)
+def acks_1_waits_for_no_follower(patch):
+    patch.setattr(Produce, "upgrade_acks", lambda _: None)
 
 
 # -- crossed addresses -------------------------------------------------------------------------------------------------

@@ -20,6 +20,7 @@ from odradek.network.protocol.messages.alter_partition_reassignments import (
 )
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.absences import CALM_MS, LONGEST_MS, Absences
+from tests.simulation.real.brokers import ACKS_UPGRADE
 from tests.simulation.real.control_history import ControlHistory
 from tests.simulation.real.history import History
 from tests.simulation.real.replicas import Replicas
@@ -347,6 +348,20 @@ def one_follower_has_a_record_before_the_other(site):
     _cut(site, 1, 3)
     _append(site)
     site.cluster.runtime.run_for(500)
+
+
+@script
+def the_leader_is_killed_while_a_write_with_acks_1_has_reached_no_follower(site):
+    site.cluster.config = CONFIG | {ACKS_UPGRADE: None}
+    site.begin(4)
+    for follower in (2, 3):
+        _cut(site, 1, follower)
+    request = wire.produce_request(TP.topic, wire.batch([b"4"]), acks=1)
+    request.timeout_ms = 200
+    if not site.ask(1, request, 9).responses[0].partition_responses[0].error_code:
+        site.values.append(b"4")
+    site.kill(1)
+    site.wait(lambda: site.state.leader in (2, 3))
 
 
 # -- crossed addresses -------------------------------------------------------------------------------------------------

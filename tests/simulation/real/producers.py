@@ -29,7 +29,7 @@ from odradek.network.protocol.messages.txn_offset_commit import (
 )
 from odradek.network.socket_wrappers import ConnectionFailed
 from tests.simulation.invariants import Invariant
-from tests.simulation.real.brokers import Cluster
+from tests.simulation.real.brokers import ACKS_UPGRADE, CONFIG, Cluster
 from tests.simulation.real.client import GROUP, PARTITIONS, TRANSACTION, Client
 from tests.simulation.real.history import History
 from tests.support.batches import build_batch
@@ -67,6 +67,8 @@ class Producer(Client):
     def __init__(self, cluster: Cluster, name: str, history: History, topic: str = "queue") -> None:
         super().__init__(cluster, name, history)
         self.shapes = Random(f"{cluster.seed} {name} shapes")
+        is_upgraded = (CONFIG | cluster.config)[ACKS_UPGRADE] != "false"
+        self.acks = Random(f"{cluster.seed} {name} acks").choice((-1, 1)) if is_upgraded else -1
         self.topic = topic
         self.sequences: dict[int, int] = {}
         self.count = 0
@@ -136,7 +138,7 @@ class Producer(Client):
         ]
         request = ProduceRequest(
             transactional_id=transactional_id,
-            acks=-1,
+            acks=self.acks,
             timeout_ms=2_000,
             topic_data=[TopicProduceData(name=self.topic, partition_data=data)],
         )

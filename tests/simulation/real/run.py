@@ -20,7 +20,7 @@ from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real import ahead, blackouts, churn, full_disks, hangs, shares
 from tests.simulation.real.absences import Absences
 from tests.simulation.real.administrators import TOPICS, Admin, DiskMover, Operator
-from tests.simulation.real.brokers import SYNCS, Cluster, SimBroker, state_of_group
+from tests.simulation.real.brokers import ACKS_UPGRADE, SYNCS, Cluster, SimBroker, state_of_group
 from tests.simulation.real.client import PARTITIONS, Client
 from tests.simulation.real.consumer_history import ConsumerHistory
 from tests.simulation.real.consumer_members import NAME as CONSUMERS
@@ -174,6 +174,7 @@ class Run:
         cluster.net.taps.append(KnownTopics(cluster, self.znodes, self.history))
         self.replays = Replays(cluster, self.history, CHURN_REPLAY_MS if self.plan.has_churn else REPLAY_MS)
         cluster.config = {name: rng.choice(values) for name, values in VARIED.items()} | self.plan.config
+        cluster.config[ACKS_UPGRADE] = None
         if Random(f"{cluster.seed} syncs").random() < UNSYNCED:
             cluster.config = {SYNCS: "false"} | cluster.config
         cluster.descriptors = rng.choice((12, 1_000))

@@ -82,6 +82,7 @@ SHOWN = {
     "num.io.threads": f"{THREADS}::test_threads_come_and_go",
     "num.network.threads": f"{THREADS}::test_threads_come_and_go",
     "num.recovery.threads.per.data.dir": f"{THREADS}::test_logs_are_closed_by_as_many_threads",
+    "odradek.acks.upgrade.enable": "tests/cluster/test_acks.py::test_aiokafkas_default_waits_for_the_followers",
     "odradek.log.scrub.bytes.per.second": "tests/cluster/test_scrub.py::test_damage_that_nobody_reads_is_found",
     "num.replica.fetchers": f"{REPLICATION}::test_how_many_fetch_from_a_leader",
     "producer.id.expiration.ms": f"{EFFECTS}::test_producers_are_forgotten",

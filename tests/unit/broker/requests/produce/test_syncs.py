@@ -3,6 +3,7 @@
 import errno
 import os
 import threading
+import time
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -156,6 +157,20 @@ def test_acks_all_and_consumers_wait_for_the_sync_and_acks_1_does_not(broker, di
         assert (readable(broker, topic), is_waiting(broker, careful)) == (1, True)
     assert results(careful) == [(NONE, 1)]
     assert readable(broker, topic) == 3
+
+
+@pytest.mark.parametrize("timeout_ms", [0, 30_000])
+def test_by_default_acks_1_waits_for_the_sync_too(broker, disk, monkeypatch, timeout_ms):
+    monkeypatch.setattr(broker.context, "upgrades_acks", True)
+    topic = written_topic(broker)
+    request = produce_request(topic, batch([b"v"]), acks=1)
+    request.timeout_ms = timeout_ms
+    with disk.slow():
+        (client,) = send(broker, request)
+        disk.wait_for(1)
+        time.sleep(0.1)  # a timeout of 0 would have passed
+        assert is_waiting(broker, client)
+    assert results(client) == [(NONE, 1)]
 
 
 def test_a_record_that_nobody_waits_for_becomes_readable(broker):
