@@ -29,7 +29,7 @@ from odradek.network.protocol.header import (
     encode_request,
     encode_response,
 )
-from odradek.network.protocol.messages import fetch
+from odradek.network.protocol.messages import api_versions, fetch
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
 
 REPLICATED_TOPIC = "replicated"
@@ -158,6 +158,8 @@ def _following(reader: DrivenReader, stack: ExitStack, copy: Partition, source: 
 def _lead(listener: socket.socket, batch: bytes, epoch: int) -> None:
     connection, _ = listener.accept()
     with connection:
+        header, _ = decode_request_header(_frame(connection))  # the follower asks whom it has reached
+        connection.sendall(encode_response(header, api_versions.ApiVersionsResponse()))
         while frame := _frame(connection):
             header, at = decode_request_header(frame)
             (topic,) = fetch.FetchRequest.decode(frame, header.api_version, at).topics

@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
-from odradek.broker.replication.leader import isolation
+from odradek.broker.replication.leader import deadlines, isolation
 from odradek.broker.requests import parking
 from odradek.broker.requests.fetch.readers import ClientReader
 from odradek.network.protocol.errors import ErrorCode as E
@@ -233,6 +233,7 @@ def test_a_role_that_was_queued_in_a_frozen_broker_takes_no_write(start):
 def test_a_leader_that_knows_of_a_newer_epoch_trusts_no_follower(long_session):
     site = long_session
     site.separate(1, "zookeeper")
+    site.pause(deadlines.LEASE_MS)  # ZooKeeper may have confirmed its session while the followers were connecting
     site.announce_next_epoch(1)
     site.pause(500)
     assert (site.write(b"late", wait_ms=1_000).codes, site.log(1).log_end_offset) == (None, 1)
