@@ -51,13 +51,14 @@ def _give_up(call: Call[DeleteRecordsRequest], asked: GiveUp) -> None:
 
     broker = call.broker
     assert broker.replica_manager.repairs is not None
-    slots = broker.replica_manager.partitions
-    missing = only_copies.without_logs(slots.online(), broker.metadata_cache.snapshot) if asked.is_for_missing else []
-    call.found |= dict.fromkeys(each.topic_partition for each in missing)
+    slots, held = broker.replica_manager.partitions, broker.replica_manager.log_manager.incomplete.held
+    missing = only_copies.without_logs(slots.online(), broker.metadata_cache.snapshot)
+    missing = [it for it in missing if asked.is_for_missing or it.topic_partition == (asked.topic, asked.partition)]
+    call.found |= {each.topic_partition: "end" if each.topic_partition in held else "all" for each in missing}
     topics = {each.topic_partition.topic for each in missing} if asked.is_for_missing else {asked.topic}
     if not all(broker.authorizer.authorize(call.connection, Operation.DELETE, ResourceType.TOPIC, it) for it in topics):
         respond(GivenUp(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED))
-    elif asked.is_for_missing:
+    elif asked.is_for_missing or missing:
         if missing:
             with slots.state_change_lock:
                 only_copies.give_up(missing)
@@ -98,9 +99,9 @@ def _audit(call: Call[DeleteRecordsRequest], response: DeleteRecordsResponse) ->
 
 def _losses(call: Call[DeleteRecordsRequest], asked: GiveUp, outcome: GivenUp) -> Iterator[Change]:
     code = outcome.error_code
-    if asked.is_for_missing:
-        for topic, partition in call.found:
-            yield change("give-up", "topic", topic, code, partition=partition, offsets="all")
+    if asked.is_for_missing or call.found:
+        for (topic, partition), lost in call.found.items():
+            yield change("give-up", "topic", topic, code, partition=partition, offsets=lost)
     elif code or outcome.offsets:
         offsets = [[each.start, each.end - 1] for each in outcome.offsets]
         yield change("give-up", "topic", asked.topic, code, partition=asked.partition, offsets=offsets or None)

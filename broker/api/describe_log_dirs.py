@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from odradek.broker.replication.health.only_copies import without_logs
+from odradek.broker.replication.health import only_copies
 from odradek.broker.replication.health.reports import outside_replicas
 from odradek.broker.replication.repair.compaction import held_back
 from odradek.broker.replication.replica_manager import ReplicaManager
@@ -43,7 +43,7 @@ from odradek.network.protocol.messages.describe_log_dirs import (
     SetAsideFile,
     UncheckedSegment,
 )
-from odradek.network.protocol.replica_tags import HeldBack, MissingCopy, is_tagged, tags_of
+from odradek.network.protocol.replica_tags import HeldBack, is_tagged, tags_of
 from odradek.platform.files import long_path, plain_path
 from odradek.reporting.audit import Change
 
@@ -103,8 +103,8 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
         held = held_back(manager.log_manager, manager.partitions, manager.peers)
         outside = outside_replicas(manager.partitions.online())
         snapshot = broker.metadata_cache.snapshot
-        lacking = (each.topic_partition for each in without_logs(manager.partitions.online(), snapshot))
-        missing = [MissingCopy(topic=topic, partition=number) for topic, number in lacking]
+        lacking = (each.topic_partition for each in only_copies.without_logs(manager.partitions.online(), snapshot))
+        missing = [only_copies.describe(manager.log_manager, tp) for tp in lacking]
         response.unknown_tags = tags_of(HeldBack(partitions=list(held), outside=outside, missing=missing))
     if starts_scrub:
         logs = manager.log_manager.all_logs()

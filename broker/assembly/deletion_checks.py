@@ -146,7 +146,7 @@ class DefaultRetention:
 def find_assignment(
     zk: ZkClient, broker_id: int, topics: Iterable[str], tp: TopicPartition, topic_id: bytes | None
 ) -> Assignment | None:
-    """Looks up in ZooKeeper whether a stray partition directory belongs to a replica of this broker.
+    """Looks up in ZooKeeper whether a stray or incomplete partition directory belongs to a replica of this broker.
 
     None if the topic was deleted or recreated, or the partition was reassigned or will be replicated again from another
     leader. `tp.topic` may be cut short.
@@ -160,5 +160,6 @@ def find_assignment(
                 partition = TopicPartition(name, tp.partition)
                 state = zk.partition_states([partition]).get(partition)
                 if state is None or state.leader < 0 or broker_id in state.isr:
-                    return Assignment(partition, len(assigned.replicas))
+                    holders = set(assigned.replicas).difference(assigned.adding).union(state.isr if state else ())
+                    return Assignment(partition, len(assigned.replicas), holders == {broker_id})
     return None

@@ -84,6 +84,8 @@ class _Part:
     leaders: list[Partition] = field(default_factory=list)
     missing: list[TopicPartition] = field(default_factory=list)
     """Those whose only copy has just been found missing."""
+    given_up: list[TopicPartition] = field(default_factory=list)
+    """The only replicas that go on without the records that they have lost."""
     needs_checkpoint: bool = False
 
 
@@ -194,6 +196,8 @@ class RoleChanges:
             if isinstance(change, _Change):
                 change.partition.default_min_isr = default_min_isr(self._machine_count(state))
                 (leaders if self._leads(change) else followers).append(change)
+        if part.given_up:
+            manager.log_manager.forget_lost_ends(part.given_up)
         new = (each.partition.topic_partition.topic for each in (*leaders, *followers) if each.state.is_new)
         with manager.log_manager.topic_configs.reading_ahead(new):
             self._make_leaders(part, leaders)
@@ -206,16 +210,19 @@ class RoleChanges:
             manager.repairs.look_at(each.topic_partition for each in (*part.leaders, *new_followers))
         part.reports = reports_of(part.reports.broker_epoch, part.asked)
         part.needs_checkpoint = any(_needs_checkpoint(change.state, takes_reports) for change in (*leaders, *followers))
-        only_copies.announce(part.missing)
+        only_copies.announce(manager.log_manager, part.missing)
 
     def _withholds(self, part: _Part, change: _Change) -> bool:
-        """Whether the replica neither leads nor follows, because an empty log could replace the only copy."""
-        partition, state, _ = change
+        """Whether the replica neither leads nor follows, because it lacks records of the only copy."""
+        partition, state, topic_id = change
         replica, found = partition.replica, only_copies.judge(partition, state, takes_reports=part.takes_reports)
         if found is OnlyCopy.MISSING and replica.state.only_copy is not OnlyCopy.MISSING:
             part.missing.append(partition.topic_partition)
         if found is OnlyCopy.UNDECIDED and state.leader == NO_LEADER:
             replica.take(events.LeaderGone(state.leader_epoch, 0))  # as a candidate, it reports only once
+        if found is OnlyCopy.UNAFFECTED and partition.topic_partition in self._manager.log_manager.incomplete.ends:
+            only_copies.go_on(partition, state, topic_id)
+            part.given_up.append(partition.topic_partition)
         replica.take(events.OnlyCopyJudged(found))
         return found is not OnlyCopy.UNAFFECTED
 
@@ -487,6 +494,8 @@ class RoleChanges:
                 logger.error("%s: cannot %s", tp, "delete its log" if delete else "stop", exc_info=error)
                 errors[tp] = _code_of(error)
         manager.log_manager.maintenance.forget_deleted(deleted)
+        if gone := [tp for tp, (_, delete) in accepted.items() if delete and tp in manager.log_manager.incomplete.ends]:
+            manager.log_manager.forget_lost_ends(gone)
         manager.forget_topics({tp.topic for tp, (_, delete) in accepted.items() if delete})
 
 

@@ -90,7 +90,7 @@ class DirectoryFiles:
         self.log_start_offsets = OffsetCheckpoint(os.path.join(path, LOG_START_OFFSET_CHECKPOINT), path)
         self.high_watermarks = OffsetCheckpoint(os.path.join(path, HIGH_WATERMARK_CHECKPOINT), path)
         self.waiting: set[TopicPartition] = set()
-        """The logs that are not open, since there is no room for their recovery. Lock-free: single operations."""
+        """The logs that are not open, for lack of records or of room to recover. Lock-free: single operations."""
         self.keeps_journal = False
         """Whether an earlier run's journal is kept for such logs. The others' links must then go on explaining it."""
         self.stored_recovery_points = StoredOffsets(self.recovery_points, self.waiting)

@@ -101,9 +101,9 @@ def pack_entry(journal_id: int, sequence: int, pieces: bytes) -> bytes:
     return b"".join((_CRC.pack(crc32c(pieces, crc32c(header))), header, pieces, padding))
 
 
-def read_journal(log_dir: str) -> Content | None:
+def read_journal(log_dir: str, name: str = JOURNAL_FILE) -> Content | None:
     """Read a directory's journal; None if it has none. Raises `OSError`."""
-    path = os.path.join(log_dir, JOURNAL_FILE)
+    path = os.path.join(log_dir, name)
     if not watched(os.path.exists, path):
         return None
     with opened_with_spare(path, os.O_RDONLY) as fd:

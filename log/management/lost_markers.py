@@ -53,6 +53,21 @@ def with_lost_markers(
     yield from markers_below(check.expected.offsets.stop)
 
 
+def skip_lost_end(log: PartitionLog, end: int) -> None:
+    """Have a log that has lost its end continue at the offset `end`, durably. Raises `StorageError`.
+
+    The transactions that are open count as aborted, since their markers may be among the lost offsets.
+    """
+    lost, epoch = range(log.log_end_offset, end), log.latest_epoch or 0
+    with log.lock:
+        undecided = [each for each in log.producers.entries() if each.current_txn_first_offset is not None]
+    for offset, entry in zip(lost, undecided, strict=False):
+        log.append_as_follower(_marker(offset, epoch, entry, ControlType.ABORT).view)
+    if log.log_end_offset < end:
+        log.append_as_follower(_empty_batch(end - 1, epoch).view)
+    log.flush()
+
+
 def outlived_aborts(log: PartitionLog, end: int, batches: Iterable[Batch]) -> dict[int, int]:
     """The first offsets, by producer, of the transactions in `batches` that the log aborts from `end` on, unindexed.
 
@@ -109,9 +124,9 @@ class _Outcomes:
         kind = ControlType.COMMIT if self._knows_aborts else ControlType.ABORT
         free = (offset for offset in reversed(lost) if offset not in placed)
         placed |= {offset: (entry, kind) for entry, offset in zip(unplaced, free, strict=False)}
-        batches = {offset: self._marker(offset, *placed[offset]) for offset in placed}
+        batches = {offset: _marker(offset, self._epoch_at(offset), *placed[offset]) for offset in placed}
         run_ends = (end - 1 for end in (*placed, lost.stop) if end - 1 in lost and end - 1 not in placed)
-        batches |= {offset: self._empty_batch(offset) for offset in run_ends}
+        batches |= {offset: _empty_batch(offset, self._epoch_at(offset)) for offset in run_ends}
         return [batches[offset] for offset in sorted(batches)]
 
     def _lacks_marker(self, entry: ProducerStateEntry, lost: range) -> bool:
@@ -124,23 +139,25 @@ class _Outcomes:
         later = (kind for offset, kind in self._markers.get(entry.producer_id, ()) if offset >= lost.stop)
         return not (self._knows_aborts and next(later, None) is ControlType.COMMIT)
 
-    def _marker(self, offset: int, entry: ProducerStateEntry, kind: ControlType) -> RecordBatch:
-        return RecordBatch(
-            build_end_txn_marker(
-                entry.producer_id,
-                entry.producer_epoch,
-                EndTxnMarker(kind, max(0, entry.coordinator_epoch)),
-                entry.last_timestamp,
-                base_offset=offset,
-                partition_leader_epoch=self._epoch_at(offset),
-            )
-        )
-
-    def _empty_batch(self, offset: int) -> RecordBatch:
-        builder = BatchBuilder(base_offset=offset, partition_leader_epoch=self._epoch_at(offset))
-        builder.append(NO_TIMESTAMP, None, None)
-        return RecordBatch(empty_batch(RecordBatch(builder.build())))
-
     def _epoch_at(self, offset: int) -> int:
         epoch = self._log.leader_epoch_cache.epoch_at(offset)
         return NO_LEADER_EPOCH if epoch is None else epoch
+
+
+def _marker(offset: int, epoch: int, entry: ProducerStateEntry, kind: ControlType) -> RecordBatch:
+    return RecordBatch(
+        build_end_txn_marker(
+            entry.producer_id,
+            entry.producer_epoch,
+            EndTxnMarker(kind, max(0, entry.coordinator_epoch)),
+            entry.last_timestamp,
+            base_offset=offset,
+            partition_leader_epoch=epoch,
+        )
+    )
+
+
+def _empty_batch(offset: int, epoch: int) -> RecordBatch:
+    builder = BatchBuilder(base_offset=offset, partition_leader_epoch=epoch)
+    builder.append(NO_TIMESTAMP, None, None)
+    return RecordBatch(empty_batch(RecordBatch(builder.build())))

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -23,11 +23,14 @@ from odradek.log.directory.identity import check_distinct
 from odradek.log.directory.log_dir import LogDir
 from odradek.log.errors import InconsistentTopicIdError, LogError, StorageError
 from odradek.log.files.checkpoint import OffsetCheckpoint
-from odradek.log.files.handles import raise_descriptor_limit
+from odradek.log.files.handles import file_names, raise_descriptor_limit
 from odradek.log.files.names import DirectoryKind, current_dir_name, parse_dir_name, renamed_dir_name
 from odradek.log.files.open_file_bound import OpenFileBound, open_files_for
+from odradek.log.journal.layout import Head
 from odradek.log.journal.opening import open_journal, remove_journal, warn_of_no_journal
+from odradek.log.management.incomplete_logs import IncompleteLogs
 from odradek.log.management.log_table import Creations, LogTable
+from odradek.log.management.lost_markers import skip_lost_end
 from odradek.log.management.maintenance import LogMaintenance
 from odradek.log.management.metrics import LogMetrics
 from odradek.log.management.moves import LogMoves
@@ -40,6 +43,7 @@ from odradek.log.management.waiting_logs import WaitingLogs
 from odradek.log.partition.local.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.state import ProducerStateConfig
+from odradek.log.recovery.journal_replay import Replay
 from odradek.log.recovery.last_run import note_loaded
 from odradek.log.recovery.loader import LoadOptions, open_log
 from odradek.log.recovery.log_dir_loading import LoadProgress, close_logs, closing_threads, load_log_dir, replay_journal
@@ -82,8 +86,7 @@ class LogManager:
         on_dir_failure: Callable[[str], None] | None = None,
         workers: Workers | None = None,
     ) -> None:
-        self.settings = settings
-        self.broker_id, self.cluster_id = broker_id, cluster_id
+        self.settings, self.broker_id, self.cluster_id = settings, broker_id, cluster_id
         self.env = LogEnvironment(
             clock,
             scheduler,
@@ -99,6 +102,7 @@ class LogManager:
         self._on_dir_failure = on_dir_failure
         self._table, self._creations = LogTable(), Creations()
         self._openers: dict[str, WaitingLogs] = {}
+        self.incomplete = IncompleteLogs(self._online, self._configs, chance, self.report_failure)
         self.cleaner: LogCleaner | None = None
         if settings.cleaner_enabled:
             # The cleaner asks for the logs under its own lock, so nothing here calls it under the table's lock.
@@ -140,7 +144,7 @@ class LogManager:
         if self.cleaner is not None and (log := self.get_log(tp)) is not None:
             self.cleaner.manager.forget(log)
 
-    # ---- start and stop
+    # ---- start
 
     def startup(self, find_assignment: FindAssignment = lambda tp, topic_id: None) -> None:
         """Lock the directories, load all logs and start the background tasks.
@@ -154,12 +158,14 @@ class LogManager:
         directories = list(self._dirs.values())
         lock_all(directories, self.report_failure)
         claim(self.live_log_dirs, self.cluster_id, self.broker_id, self.env.clock, self.report_failure)
+        self.incomplete.begin(find_assignment)
         for log_dir in self._online():
             self._open_journal(log_dir)
         review_strays(directories, StrayReview(find_assignment, self.env.chance), self.report_failure)
         self._require_live_dir()
         for log_dir in (each for each in self._locked() if each.path in self._openers):
             self._load(log_dir)
+        self._store_lost_ends()
         self.maintenance.forget_missing()
         self._require_live_dir()
         for log in self.all_logs():
@@ -185,17 +191,22 @@ class LogManager:
         path, settings = log_dir.path, self.settings
         try:
             replay = replay_journal(log_dir, settings.recovery_threads_per_dir)
-            self._openers[path], head = WaitingLogs(log_dir, replay, self._open_found), replay.head
+            self._openers[path] = WaitingLogs(log_dir, replay, partial(self._open_found, replay))
             if not settings.has_journals:
-                if not log_dir.keeps_journal:
+                if replay.head is not None and not (log_dir.keeps_journal or replay.is_needed):
+                    replay.sync_links()
                     remove_journal(path)
             elif replay.is_short:
                 warn_of_no_journal(path, "use", "the disk is full")
-            elif journal := open_journal(log_dir, head, settings.reserve_bytes, self.env.chance, self.report_failure):
-                self.env.journals[path] = journal
+            elif replay.head is not None or not self.incomplete.await_journal(replay):
+                self._use_journal(log_dir, replay.head)
         except OSError as error:
             self.report_failure(path, f"opening the journal: {error}")
             self._take_offline(path)
+
+    def _use_journal(self, log_dir: LogDir, head: Head | None) -> None:
+        if journal := open_journal(log_dir, head, self.settings.reserve_bytes, self.env.chance, self.report_failure):
+            self.env.journals[log_dir.path] = journal
 
     def _load(self, log_dir: LogDir) -> None:
         progress = LoadProgress(log_dir.path, self.env.clock)
@@ -213,7 +224,8 @@ class LogManager:
 
     def waiting(self, path: str | None = None) -> set[TopicPartition]:
         """The partitions whose logs are not open because they wait for room, in one directory or in any."""
-        return set().union(*(each.waiting for each in self._dirs.values() if path in (None, each.path)))
+        closed = set().union(*(each.waiting for each in self._dirs.values() if path in (None, each.path)))
+        return closed.difference(self.incomplete.held)
 
     def load_waiting(self, path: str) -> list[PartitionLog]:
         """Open those waiting logs of a directory that have room now. Any other error fails the directory."""
@@ -231,9 +243,18 @@ class LogManager:
             self.report_failure(path, f"loading logs: {error}")
         return [log for log in map(self.get_log, loaded) if log is not None]
 
-    def _open_found(self, directory: str, options: LoadOptions) -> PartitionLog:
-        topic = parse_dir_name(os.path.basename(directory))[0].topic
-        return open_log(directory, self._configs.get(topic), self.env, options, producer_config=self._producer_config)
+    def _open_found(self, replay: Replay, directory: str, options: LoadOptions) -> PartitionLog | None:
+        """Open a log, unless it is incomplete."""
+        (tp, kind), names = parse_dir_name(os.path.basename(directory)), file_names(directory)
+        if kind is DirectoryKind.CURRENT and not self.incomplete.admits(replay, directory, names, options):
+            return None
+        if tp in self.incomplete.ends:  # it has been put back, so the last stop says nothing about it
+            options = replace(options, clean=False)
+        return self._open(directory, options, names)
+
+    def _open(self, directory: str, options: LoadOptions, names: list[str] | None = None) -> PartitionLog:
+        config = self._configs.get(parse_dir_name(os.path.basename(directory))[0].topic)
+        return open_log(directory, config, self.env, options, producer_config=self._producer_config, names=names)
 
     def _add_loaded(self, log: PartitionLog) -> None:
         if log.is_deleting:
@@ -241,6 +262,53 @@ class LogManager:
             self._deletions.add(log)
         else:
             self.moves.add_found(log)
+
+    # ---- only replicas that lack records: see `incomplete_logs.py`
+
+    def _store_lost_ends(self) -> None:
+        """Store what the start has found, before the checkpoints forget the missing logs."""
+        loaded = set(self._table.current)
+        for tp in loaded.intersection(self.incomplete.held):  # of two copies, the longer one is used
+            with suppress(StorageError):  # reported: its directory goes offline
+                self.open_held(tp)
+        for log_dir in self._online():
+            self.incomplete.note_missing(self._openers[log_dir.path].replay, loaded | self.waiting() | log_dir.waiting)
+        self.forget_lost_ends(loaded)
+
+    def open_held(self, tp: TopicPartition) -> None:
+        """Open a partition's log with the records that it has, if it is held. Raises `StorageError`."""
+        if (held := self.incomplete.held.get(tp)) is None:
+            return
+        log_dir = self._dirs[os.path.dirname(held.directory)]
+        try:
+            self._add_loaded(log := self._open(held.directory, held.options))
+        except (OSError, StorageError) as error:
+            self.report_failure(log_dir.path, f"loading {tp}: {error}")
+            raise StorageError(f"cannot load {tp}: {error}", log_dir.path) from error
+        self._refresh_config(log)
+        log_dir.waiting.discard(tp)
+        del self.incomplete.held[tp]
+
+    def skip_lost_end(self, log: PartitionLog) -> None:
+        """Have a log that is given up continue after the offsets that it has lost. Raises `StorageError`.
+
+        A tiered one continues after its store, which may have some of those records.
+        """
+        if not log.config.remote_storage_enable:
+            skip_lost_end(log, self.incomplete.ends[log.topic_partition].known)
+
+    def forget_lost_ends(self, partitions: Collection[TopicPartition]) -> None:
+        """Expect no more of these logs than they have, since they are whole, given up or deleted."""
+        ended = [tp for tp in partitions if self.incomplete.ends.pop(tp, None) is not None]
+        self.maintenance.store_recovery_points({log: log.recovery_point for log in map(self.get_log, ended) if log})
+        self.incomplete.store()
+        for log_dir in self.incomplete.end_waits_for_journals():
+            try:
+                self._use_journal(log_dir, None)
+            except OSError as error:
+                self.report_failure(log_dir.path, f"opening the journal: {error}")
+
+    # ---- stop
 
     def shutdown(self, *, adds_threads: bool = False) -> None:
         """Clean stop: every log is flushed and closed, checkpoints are written, and last the clean-shutdown markers.
@@ -345,6 +413,8 @@ class LogManager:
 
     def _take_offline(self, path: str) -> list[PartitionLog]:
         gone = self._table.take_dir(path)
+        for tp in list(self._dirs[path].waiting):
+            self.incomplete.held.pop(tp, None)
         for log in gone:
             self._metrics.remove_log(log)
         for log in [*gone, *self._deletions.remove_dir(path)]:
@@ -402,7 +472,7 @@ class LogManager:
 
     def _create_log(self, tp: TopicPartition, *, is_new: bool, is_future: bool, topic_id: bytes | None) -> PartitionLog:
         if any(tp in each.waiting for each in self._dirs.values()):
-            raise StorageError(f"cannot create a log for {tp}: it has one that waits for room on its disk")
+            raise StorageError(f"cannot create a log for {tp}: it has one that waits for room or for its files")
         if not is_new and self.offline_log_dirs:
             raise StorageError(f"cannot create a log for {tp}: log directories {self.offline_log_dirs} are offline")
         preferred, place = self.moves.preferred_dir(tp), self._creations.places.pop(tp, None)
@@ -446,6 +516,8 @@ class LogManager:
         """The log directory that has the partition, or has yet to do something about it."""
         if (late := self.env.disks.late_in(tp)) is not None:
             return late.path
+        if (held := self.incomplete.held.get(tp)) is not None:
+            return os.path.dirname(held.directory)
         log = self.get_log(tp) or self.get_log(tp, is_future=True)
         return None if log is None else log.parent_dir
 
@@ -532,6 +604,7 @@ class LogManager:
         `checkpoint`, the caller passes the log to `maintenance.forget_deleted`.
         """
         self._creations.places.pop(tp, None)
+        self.open_held(tp)
         log = self._table.pop(tp, is_future)
         if log is None:
             return None

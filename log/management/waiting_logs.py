@@ -19,6 +19,7 @@ from odradek.log.journal.link import LINK_FILE
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.recovery.journal_replay import Replay
 from odradek.log.recovery.loader import LoadOptions
+from odradek.log.recovery.log_dir_loading import Open
 from odradek.log.recovery.room import CHECKPOINT_BYTES, is_lack_of_room
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import watched
@@ -42,9 +43,9 @@ class WaitingLogs:
     Several threads may call `open` at the start. Afterwards one at a time calls `retry`.
     """
 
-    def __init__(self, log_dir: LogDir, replay: Replay, open_log: Callable[[str, LoadOptions], PartitionLog]) -> None:
+    def __init__(self, log_dir: LogDir, replay: Replay, open_log: Open) -> None:
         self._log_dir = log_dir
-        self._replay = replay
+        self.replay = replay
         self._open_log = open_log
         self._attempts: dict[TopicPartition, _Attempt] = {}
         self._changed: set[str] = set()
@@ -56,17 +57,17 @@ class WaitingLogs:
         One that has been changed or removed meanwhile goes on waiting, since only a start records a loss.
         """
         tp, kind = parse_dir_name(os.path.basename(directory))
-        options = replace(options, synced_offset=self._replay.synced.get(directory, 0))
+        options = replace(options, synced_offset=self.replay.synced.get(directory, 0))
         if kind is DirectoryKind.DELETE:
             return self._open_deleted(directory, options)
         if kind is not DirectoryKind.CURRENT:
             return self._open_log(directory, options)
         free = 0
         try:
-            free = self._replay.room.free()
-            if watched(os.path.isdir, directory) and self._replay.catch_up(directory):
+            free = self.replay.room.free()
+            if watched(os.path.isdir, directory) and self.replay.catch_up(directory):
                 if not options.clean:
-                    self._replay.room.require()
+                    self.replay.room.require()
                 return self._open_log(directory, options)
             self._report_change(directory)
         except (OSError, StorageError) as error:
@@ -103,7 +104,7 @@ class WaitingLogs:
             )
 
     def announce(self) -> None:
-        if waiting := sorted(self._log_dir.waiting):
+        if waiting := sorted(self._attempts):
             logger.error(
                 "the disk of log directory %s has no room to recover %s: %s. Their records are safe, and they stay "
                 "offline until there is room",
@@ -115,12 +116,12 @@ class WaitingLogs:
 
         A failed attempt may fill the disk for a moment. So it is repeated once more is free, and otherwise rarely.
         """
-        room, self._retries = self._replay.room, self._retries + 1
+        room, self._retries = self.replay.room, self._retries + 1
         room.kept, free = CHECKPOINT_BYTES, room.free()
-        for tp in sorted(self._log_dir.waiting):
-            directory, options, was_free = self._attempts[tp]
+        for tp, (directory, options, was_free) in sorted(self._attempts.items()):
             is_due = free >= was_free + CHECKPOINT_BYTES or not self._retries % BLIND_RETRY
             if is_due and (log := self.open(directory, options)) is not None:
                 take(log)
+                del self._attempts[tp]
                 self._log_dir.waiting.remove(tp)
                 logger.info("%s: recovered the log, since there is room again", tp)

@@ -8,12 +8,14 @@
 | of the open term, but the segment is gone, shorter or has other batches | not written, and the log has a known loss |
 | in no link, as after other software has used the directory | not written; reported unless the log has them |
 
-If entries are missing, each log with an open term has a known loss. A journal with anything to report is kept.
+If entries are missing, each log with an open term has a known loss. A journal with anything to report is kept
+as `journal-N.salvaged`. Such a file is replayed into a log whose open link names it, as when its files are put back.
 On a full disk, the journal first gives up its unused blocks, which are the only ones that a broker can spare.
 """
 
 from __future__ import annotations
 
+import fnmatch
 import logging
 import os
 from collections import defaultdict
@@ -26,7 +28,7 @@ from itertools import count
 from odradek.log.directory.files import DirectoryFiles
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.checkpoint import fsync_directory
-from odradek.log.files.handles import keeping_modified_time, pwrite_fully
+from odradek.log.files.handles import file_names, keeping_modified_time, pwrite_fully
 from odradek.log.files.names import DELETION_MARKER, LOG_SUFFIX, DirectoryKind, offset_file, parse_dir_name
 from odradek.log.files.read_errors import pread_around
 from odradek.log.files.spare_descriptors import opened_with_spare
@@ -35,9 +37,11 @@ from odradek.log.journal.link import JournalLink, read_link, write_link
 from odradek.log.journal.writer import release_unused, store_head
 from odradek.log.records.batch import LOG_OVERHEAD, MAGIC_OFFSET, MIN_SIZE_FOR_MAGIC
 from odradek.log.records.checksum import crc32c
+from odradek.log.recovery.completeness import ends_below
 from odradek.log.recovery.last_run import read_losses, write_losses
 from odradek.log.recovery.room import CHECKPOINT_BYTES, RECOVERY_BYTES, Room, is_lack_of_room
 from odradek.log.segments.file_records import parse_batch
+from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import full_sync, watched
 from odradek.platform.files import fs
 from odradek.platform.traced_lock import TracedLock
@@ -46,7 +50,7 @@ from odradek.reporting.plurals import counted, first_few
 logger = logging.getLogger("log.recovery.journal_replay")
 
 _NAMED = 10
-_CURRENT = DirectoryKind.CURRENT
+_SALVAGED = "journal-{}.salvaged"
 
 
 @dataclass(slots=True)
@@ -56,6 +60,8 @@ class LinkedLog:
     directory: str
     link: JournalLink
     pieces: list[Piece]
+    is_damaged: bool
+    """Whether its journal is, so that pieces may be missing."""
 
 
 @dataclass(slots=True)
@@ -65,6 +71,8 @@ class ReplayPlan:
     """For each log that no link names, the pieces of its last term."""
     of_other_journals: list[str] = field(default_factory=list)
     """The directories whose open term is in a journal that is not here."""
+    synced: dict[str, int] = field(default_factory=dict)
+    """For each directory with a link, how far that or the pieces show its log to have been synced."""
 
 
 def plan_replay(directories: Iterable[str], content: Content | None) -> ReplayPlan:
@@ -78,14 +86,21 @@ def plan_replay(directories: Iterable[str], content: Content | None) -> ReplayPl
             continue
         is_own = content is not None and (content.head is None or content.head.journal_id == link.journal_id)
         pieces = by_log.pop(link.log_id, []) if is_own else []
+        plan.synced[directory] = link.synced_offset
         if not link.is_open or _is_deleted(directory):
             continue
-        if is_own:
-            plan.linked.append(LinkedLog(directory, link, _joined(each for each in pieces if each.term == link.term)))
+        if content is not None and is_own:
+            pieces = _joined(each for each in pieces if each.term == link.term)
+            plan.linked.append(LinkedLog(directory, link, pieces, content.is_damaged))
+            plan.synced[directory] = max([link.synced_offset, *(each.end_offset for each in pieces)])
         else:
             plan.of_other_journals.append(directory)
     plan.unlinked = [_joined(each for each in pieces if each.term == pieces[-1].term) for pieces in by_log.values()]
     return plan
+
+
+def _is_current(directory: str) -> bool:
+    return parse_dir_name(os.path.basename(directory))[1] is DirectoryKind.CURRENT
 
 
 def _is_deleted(directory: str) -> bool:
@@ -155,9 +170,15 @@ class Replay:
         """That of the journal once it is freed. None if no journal is left to be used."""
         self.is_short = False
         """Whether the disk has too little room for the journal to be used in this run."""
+        self.log_dir = log_dir
         self.synced: dict[str, int] = {}
-        """By partition directory: the offset at which the journal's pieces end, whether they fit or not."""
-        self._log_dir = log_dir
+        """See `ReplayPlan.synced`."""
+        self.unlinked: dict[TopicPartition, int] = {}
+        """Where the pieces end that no link names, as those of a directory that is missing."""
+        self.without_journal: set[str] = set()
+        """The directories whose open term is in a journal that is missing, or of which nothing can be read."""
+        self.is_needed = False
+        """Whether a log keeps its open term, so that the journal must not be removed."""
         self._is_damaged = False
         self._waiting: dict[str, LinkedLog] = {}
         self._finish: Callable[[], None] = lambda: None
@@ -165,21 +186,25 @@ class Replay:
 
     def run(self, map_logs: Map) -> None:
         """Apply the pieces of each log that has room. `map_logs` may call its function on several threads."""
-        path, directories = self._log_dir.path, self._log_dir.partition_directories()
+        path, directories = self.log_dir.path, self.log_dir.partition_directories()
         content = read_journal(path)
         plan = plan_replay(directories, content)
-        if plan.of_other_journals:
+        self.synced = plan.synced
+        self.unlinked = {parse_dir_name(each[0].name)[0]: each[-1].end_offset for each in plan.unlinked}
+        if orphans := self._apply_salvaged(list(filter(_is_current, plan.of_other_journals))):
             logger.warning(
                 "%s: the journal of %s is missing. If their machine has lost power, they may lack their last records",
-                path, _names(plan.of_other_journals),
+                path, _names(orphans),
             )  # fmt: skip
+        if content is not None and content.head is None:
+            orphans += filter(_is_current, (log.directory for log in plan.linked))
+        self.without_journal = set(orphans)
         if content is not None:
             self._make_room(content, plan, len(directories))
         self.room.kept = min(CHECKPOINT_BYTES, self.room.free() // 2)
         if content is None:
             return
         self._is_damaged = content.is_damaged
-        self.synced = {log.directory: log.pieces[-1].end_offset for log in plan.linked if log.pieces}
         fitted = map_logs(self._apply_or_wait, plan.linked)
         lost = [log.directory for log, fits in zip(plan.linked, fitted, strict=True) if content.is_damaged or not fits]
         left = [each[0].name for each in plan.unlinked if not is_in_segment(os.path.join(path, each[0].name), each)]
@@ -197,7 +222,7 @@ class Replay:
         if not self._waiting:
             self._finish()
             return
-        self.is_short = self._log_dir.keeps_journal = True
+        self.is_short = self.log_dir.keeps_journal = True
         for directory in (each for each in directories if each not in self._waiting):
             _sync_link(directory)
 
@@ -215,8 +240,30 @@ class Replay:
             del self._waiting[directory]
             if not self._waiting:
                 self._finish()
-                self._log_dir.keeps_journal = False
+                self.log_dir.keeps_journal = False
         return True
+
+    def sync_links(self) -> None:
+        """Make the ends of all terms durable, before the journal goes. An open link would otherwise miss it."""
+        for directory in self.synced:
+            _sync_link(directory)
+
+    def _apply_salvaged(self, directories: list[str]) -> list[str]:
+        """Apply the journals that were set aside to these logs. Returns those whose journal is not among them."""
+        names = fnmatch.filter(file_names(self.log_dir.path), _SALVAGED.format("*")) if directories else []
+        for content in (read_journal(self.log_dir.path, name) for name in sorted(names)):
+            if content is not None and content.head is not None:
+                plan = plan_replay(directories, content)
+                directories = plan.of_other_journals
+                self.synced |= plan.synced
+                for log in plan.linked:
+                    try:
+                        self._apply(log)
+                        _sync_link(log.directory)
+                    except OSError as error:  # without room, the log stays short until the next start
+                        if not is_lack_of_room(error):
+                            raise
+        return directories
 
     def _make_room(self, content: Content, plan: ReplayPlan, logs: int) -> None:
         """Have the journal give up its unused blocks if the disk cannot hold what this start has to write."""
@@ -224,13 +271,13 @@ class Replay:
         needed = CHECKPOINT_BYTES + sum(map(_growth, plan.linked)) + (0 if is_clean else logs * RECOVERY_BYTES)
         if self.room.free() < needed and not content.is_damaged:
             self.is_short = True
-            release_unused(self._log_dir.path, content)
+            release_unused(self.log_dir.path, content)
 
     def _apply_or_wait(self, log: LinkedLog) -> bool:
         try:
             return self._apply(log)
         except OSError as error:
-            if not is_lack_of_room(error) or parse_dir_name(os.path.basename(log.directory))[1] is not _CURRENT:
+            if not is_lack_of_room(error) or not _is_current(log.directory):
                 raise
         self._waiting[log.directory] = log
         return True  # or nothing would have been written, unless the journal is damaged
@@ -243,21 +290,26 @@ class Replay:
         """
         pieces = [each for each in log.pieces if _continues_segment(log.directory, each)]
         fits = len(pieces) == len(log.pieces)
-        if pieces and (fits or self._is_damaged):
+        if pieces and (fits or log.is_damaged):
             if growth := _growth(log):
                 self.room.require(growth)
             _write(offset_file(log.directory, log.link.base_offset, LOG_SUFFIX), pieces)
-        if fits and not self._is_damaged:  # otherwise a repeated replay has to find the loss again
-            synced_offset = max([log.link.synced_offset, *(each.end_offset for each in pieces)])
-            write_link(log.directory, log.link._replace(synced_offset=synced_offset, is_open=False))
+        synced = self.synced[log.directory]
+        is_short = not log.pieces and ends_below(log.directory, file_names(log.directory), synced, 0)
+        # A repeated replay has to find a loss again, and the files of a shortened log stay as they are.
+        if fits and not (log.is_damaged or is_short):
+            write_link(log.directory, log.link._replace(synced_offset=synced, is_open=False))
+        else:
+            self.is_needed = True
         return fits
 
     def _free(self, head: Head) -> None:
-        store_head(self._log_dir.path, head)
+        store_head(self.log_dir.path, head)
         self.head = head
 
     def _report(self, lacking: Sequence[str]) -> None:
-        path = self._log_dir.path
+        path = self.log_dir.path
+        self.sync_links()
         reason = "is damaged" if self._is_damaged else "has records for logs that have been changed or removed since"
         logger.error(
             "%s: the journal %s, and is kept as %s. Acknowledged records may be missing from %s",
@@ -294,7 +346,7 @@ def _sync_link(directory: str) -> None:
 
 
 def _set_aside(log_dir: str) -> str:
-    names = (f"journal-{number}.salvaged" for number in count())
+    names = (_SALVAGED.format(number) for number in count())
     name = next(each for each in names if not watched(os.path.exists, os.path.join(log_dir, each)))
     watched(fs.rename, os.path.join(log_dir, JOURNAL_FILE), os.path.join(log_dir, name))
     fsync_directory(log_dir)

@@ -20,6 +20,7 @@ from odradek.log.topic_partition import TopicPartition
 
 CLEAN_STOP_FILE = ".odradek_cleanshutdown"
 LOSSES_FILE = ".odradek_losses"
+LOST_ENDS_FILE = ".odradek_lost_ends"
 RUN_FILE = ".odradek_run"
 
 
@@ -35,6 +36,17 @@ class StoppedLog(NamedTuple):
 
     def is_larger_than(self, log: PartitionLog) -> bool:
         return self.size > _as_loaded(log)[1]
+
+
+class LostEnd(NamedTuple):
+    """How far the log of an only replica has once reached."""
+
+    topic_id: bytes
+    """Empty if it is unknown."""
+    synced: int
+    """It is whole again once it reaches this offset."""
+    known: int
+    """If its records are given up, it continues here."""
 
 
 def note_loaded(log: PartitionLog) -> None:
@@ -80,15 +92,24 @@ def forget_clean_stop(directory: str) -> None:
 
 def write_losses(directory: str, lost: Collection[TopicPartition]) -> None:
     """Store the partitions that have lost records, or delete the file if there are none. Raises `OSError`."""
-    path = os.path.join(directory, LOSSES_FILE)
-    if lost:
-        write_checked(path, [f"{topic} {number}" for topic, number in sorted(lost)])
-    elif unlink_if_exists(path):
-        fsync_directory(directory)
+    _write_rows(directory, LOSSES_FILE, [f"{topic} {number}" for topic, number in sorted(lost)])
 
 
 def read_losses(directory: str) -> set[TopicPartition]:
     return {TopicPartition(topic, int(number)) for topic, number in map(str.split, _lines(directory, LOSSES_FILE))}
+
+
+def write_lost_ends(directory: str, ends: Mapping[TopicPartition, LostEnd]) -> None:
+    """Store the ends, or delete the file if there are none. Raises `OSError`."""
+    rows = (f"{tp.topic} {tp.partition} {end.synced} {end.known} {end.topic_id.hex()}" for tp, end in ends.items())
+    _write_rows(directory, LOST_ENDS_FILE, sorted(rows))
+
+
+def read_lost_ends(directory: str) -> dict[TopicPartition, LostEnd]:
+    return {
+        TopicPartition(topic, int(number)): LostEnd(bytes.fromhex("".join(rest)), int(synced), int(known))
+        for topic, number, synced, known, *rest in map(str.split, _lines(directory, LOST_ENDS_FILE))
+    }
 
 
 def write_run(directory: str, broker_epoch: int, directories: int, had: Mapping[TopicPartition, bytes]) -> None:
@@ -110,6 +131,13 @@ def are_all_of_run(directories: Collection[str], broker_epoch: int | None) -> bo
     """Whether these include every log directory that the run with this broker epoch had."""
     records = [lines[:2] for each in directories if (lines := _lines(each, RUN_FILE))[:1] == [str(broker_epoch)]]
     return [str(broker_epoch), str(len(records))] in records
+
+
+def _write_rows(directory: str, name: str, rows: list[str]) -> None:
+    if rows:
+        write_checked(os.path.join(directory, name), rows)
+    elif unlink_if_exists(os.path.join(directory, name)):
+        fsync_directory(directory)
 
 
 def _lines(directory: str, name: str) -> list[str]:

@@ -22,6 +22,7 @@ from odradek.log.errors import (
 )
 from odradek.log.files.checkpoint import (
     START_CHECKPOINT,
+    fsync_directory,
     intact_entries,
     read_recorded_start,
     read_start,
@@ -81,7 +82,7 @@ class LoadOptions:
     `log_start_offset` and `recovery_point` are from the log directory's checkpoints (0 if they have no entry). `clean`:
     the log directory has the clean-shutdown marker. `on_progress(segments left, bytes done)` is called as segments are
     recovered. Compaction or a known loss may explain a gap below `explained_below`. `synced_offset` is how far the
-    journal shows the log to have been synced.
+    link and the journal show the log to have been synced.
     """
 
     log_start_offset: int = 0
@@ -101,8 +102,9 @@ def open_log(
     topic_partition: TopicPartition | None = None,
     topic_id: bytes | None = None,
     producer_config: ProducerStateConfig | None = None,
+    names: list[str] | None = None,
 ) -> PartitionLog:
-    """Open or create the log in `directory`, whose name says which partition it is.
+    """Open or create the log in `directory`, whose name says which partition it is. The caller may have its `names`.
 
     Raises `OSError`, `StorageError` (a corrupt checkpoint), `LogError`.
     """
@@ -125,7 +127,7 @@ def open_log(
     producer_config, is_deleting = producer_config or ProducerStateConfig(), kind is DirectoryKind.DELETE
     loader = _Loader(directory, tp, config, env, options, epochs, producer_config, is_deleting)
     try:
-        loaded, log_start, recovery_point, end = loader.load()
+        loaded, log_start, recovery_point, end = loader.load(file_names(directory) if names is None else names)
     except UnreadableError as error:  # where no check can lead past it, as in a swap file
         raise StorageError(str(error), parent) from error
     except (OSError, StorageError):  # after a lack of room, the broker goes on
@@ -152,7 +154,9 @@ def open_log(
     if local.log_dir.keeps_journal:
         hold_link(log)
     if log.journal.link is None and loader.has_link:
-        unlink_if_exists(os.path.join(directory, LINK_FILE))
+        was_open = (read_link(directory) or JournalLink(0)).is_open
+        if unlink_if_exists(os.path.join(directory, LINK_FILE)) and was_open:
+            fsync_directory(directory)  # it may name a journal that is missing
     if log.start.passed and kind is DirectoryKind.CURRENT and env.records_starts:
         remove_below_start(log)  # before the cleaner can merge returned records into later segments
     if config is not given:
@@ -194,15 +198,15 @@ class _Loader:
         self._vouched_start = 0 if env.records_starts else options.log_start_offset
         self.gap_offset: int | None = None
 
-    def load(self) -> tuple[Loaded, int, int, LogOffsetMetadata]:
-        """Load the log.
+    def load(self, names: list[str]) -> tuple[Loaded, int, int, LogOffsetMetadata]:
+        """Load the log, whose directory has these file names.
 
         Returns what the files say of the start, the log start offset, the recovery point and the end.
         """
         stored_start = read_start(self.directory) if self.config.remote_storage_enable and not self.deleting else None
         if stored_start is not None and stored_start > self.options.log_start_offset:
             self.options = replace(self.options, log_start_offset=stored_start)
-        swap_files = self._remove_leftovers()
+        swap_files = self._remove_leftovers(names)
         self._finish_swaps(swap_files)
         self._load_with_splits(self._load_segments)
         if self.deleting:
@@ -276,11 +280,11 @@ class _Loader:
 
     # ---- leftovers of deletions, cleanings and splits
 
-    def _remove_leftovers(self) -> list[str]:
+    def _remove_leftovers(self, names: list[str]) -> list[str]:
         """Delete `.deleted`, `.cleaned` and swap files that are not complete; returns the valid swap files' names."""
         swaps: list[str] = []
         cleaned: list[str] = []
-        for name in file_names(self.directory):
+        for name in names:
             if is_rebuild_marker(name):
                 discard_rebuild(self.directory, name)
             elif name == LINK_FILE:
@@ -379,7 +383,7 @@ class _Loader:
                 for loaded in self.segments:
                     loaded.close_handles()
                 self.segments.clear()
-                self._finish_swaps(self._remove_leftovers())
+                self._finish_swaps(self._remove_leftovers(file_names(self.directory)))
                 self._load_segments()
 
     # ---- recovery

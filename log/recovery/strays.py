@@ -1,4 +1,4 @@
-"""Decides, before any log is opened, about directories that may hold the only copy of records, or hide its loss.
+"""Decides, before any log is opened, about directories that may hold the only copy of records.
 
 A stray is never opened as a log: recovery would truncate it by checkpoints that belong to the partition's current log.
 """
@@ -10,7 +10,6 @@ import os
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
-from functools import cache, partial
 from typing import NamedTuple
 
 from odradek.log.deletion.directories import PATIENCE_MS
@@ -20,7 +19,6 @@ from odradek.log.errors import CorruptRecordError, InconsistentMetadataError
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.handles import file_names
 from odradek.log.files.names import (
-    CLEAN_SHUTDOWN_FILE,
     DELETION_MARKER,
     LOG_SUFFIX,
     DirectoryKind,
@@ -34,6 +32,7 @@ from odradek.log.files.names import (
 )
 from odradek.log.files.partition_metadata import PartitionMetadataFile
 from odradek.log.records.batch import RecordBatch
+from odradek.log.recovery.completeness import has_segments
 from odradek.log.segments.file_records import FileRecords, parse_batch
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform import IS_WINDOWS
@@ -48,10 +47,12 @@ class Assignment(NamedTuple):
 
     topic_partition: TopicPartition
     replicas: int
+    is_only: bool = False
+    """Whether no other replica has its records. One that a reassignment adds counts once it is in sync."""
 
 
 FindAssignment = Callable[[TopicPartition, bytes | None], Assignment | None]
-"""Looks up a stray by its directory name, in which a long topic name is cut, and its topic id."""
+"""Looks up a log by its directory name, in which a long topic name is cut, and its topic id."""
 
 
 class _Batch(NamedTuple):
@@ -61,7 +62,7 @@ class _Batch(NamedTuple):
 
 
 class StrayReview:
-    """Decides which `-stray`, `-future` and emptied directories to rename.
+    """Decides which `-stray` and `-future` directories to rename.
 
     `inspect` each log directory, `plan`, then `apply_rename` for each step. Only the last changes anything.
     """
@@ -76,21 +77,17 @@ class StrayReview:
 
     def inspect(self, log_dir: LogDir) -> None:
         """Note the partition directories of one log directory. Raises `OSError`, `LogError`."""
-        had_records = cache(partial(_with_flushed_records, log_dir))
         for path in log_dir.partition_directories():
             name = os.path.basename(path)
             tp, kind = parse_dir_name(name)
             if IS_WINDOWS and kind is not DirectoryKind.DELETE and os.path.exists(os.path.join(path, DELETION_MARKER)):
                 self._certain.append((path, renamed_dir_name(tp, DirectoryKind.DELETE, self._chance)))
-            elif kind is DirectoryKind.CURRENT and _is_emptied(path) and tp in had_records():
-                logger.error("%s has lost all its segment files, so the log counts as missing", path)
-                self._certain.append((path, spare_dir_name(tp, self._chance)))
             elif kind is DirectoryKind.CURRENT:
                 self._current[tp].append(path)
             elif kind is DirectoryKind.FUTURE and _first_batch(path) is not None:
                 self._futures.append((tp, path))
             elif kind is DirectoryKind.STRAY and not is_spare(name) and (last := _last_batch(path)) is not None:
-                assignment = self._find_assignment(tp, _topic_id(path))
+                assignment = self._find_assignment(tp, topic_id_in(path))
                 if assignment is not None:
                     self._strays[assignment].append((path, last))
 
@@ -98,7 +95,7 @@ class StrayReview:
         """(directory, new name) of each rename. Raises `LogDirLayoutError` if the operator has to choose, `OSError`."""
         renames = list(self._certain)
         conflicts: list[str] = []
-        for (tp, replicas), strays in self._strays.items():
+        for (tp, replicas, _), strays in self._strays.items():
             current = self._current[tp]
             hidden = [path for path, last in strays if all(_started_over(each, last) for each in current)]
             # A log that is missing may be in an offline directory; no empty one is created then.
@@ -119,12 +116,14 @@ class StrayReview:
             )
         if all_dirs_online:
             # The move would resume from a new, empty log and truncate the copy to match it.
-            renames += [(path, spare_dir_name(tp, self._chance)) for tp, path in self._futures if not self._current[tp]]
+            for tp, path in self._futures:
+                if not any(has_segments(file_names(each)) for each in self._current[tp]):
+                    renames.append((path, spare_dir_name(tp, self._chance)))
         return renames
 
 
 def apply_rename(directory: str, name: str) -> None:
-    """One step of `StrayReview.plan`, durably. Raises `OSError`."""
+    """Rename a partition directory durably, as a step of `StrayReview.plan` says. Raises `OSError`."""
     parent = os.path.dirname(directory)
     try:
         with waiting_at_most(PATIENCE_MS):
@@ -137,26 +136,10 @@ def apply_rename(directory: str, name: str) -> None:
         logger.warning("renamed %s to %s to preserve the partition's files", directory, name)
 
 
-def _is_emptied(directory: str) -> bool:
-    """Whether a partition's directory has no segment, and no crash explains that. It would be loaded as an empty log.
-
-    A crash while a log starts over leaves no segment either, but it leaves other files.
-    """
-    names = file_names(directory)
-    if any(LOG_SUFFIX in name for name in names):  # also one that the cleaner was swapping
-        return False
-    return not names or os.path.exists(os.path.join(os.path.dirname(directory), CLEAN_SHUTDOWN_FILE))
-
-
-def _with_flushed_records(log_dir: LogDir) -> set[TopicPartition]:
-    starts = log_dir.stored_log_starts.file.read_intact()
-    return {tp for tp, end in log_dir.stored_recovery_points.file.read_intact().items() if end > starts.get(tp, 0)}
-
-
 def _obstacle(strays: list[str], current: list[str], replicas: int) -> str | None:
     if len(strays) > 1:
         return "there is more than one stray"
-    if _topic_id(strays[0]) is None:
+    if topic_id_in(strays[0]) is None:
         return "it has no topic id"
     if not all(map(_never_written, current)):
         return f"{current[0]} has newer records at the same offsets"
@@ -177,7 +160,8 @@ def _never_written(directory: str) -> bool:
     return segment_bases(file_names(directory)) in ([], [0]) and _first_batch(directory) is None
 
 
-def _topic_id(directory: str) -> bytes | None:
+def topic_id_in(directory: str) -> bytes | None:
+    """The topic id in a partition directory, unless its file is missing or damaged."""
     try:
         return PartitionMetadataFile(directory).read()
     except InconsistentMetadataError:

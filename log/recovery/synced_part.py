@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from odradek.log.errors import CorruptRecordError
-from odradek.log.files.handles import pread_fully
+from odradek.log.files.read_errors import pread_around
 from odradek.log.records.batch import ATTRIBUTES_OFFSET, HEADER, HEADER_SIZE, LOG_OVERHEAD
 from odradek.log.records.checksum import crc32c
 from odradek.log.segments.batch_scan import LARGE_BYTES, intact_in
@@ -54,11 +54,14 @@ def position_after(records: FileRecords, start: int, end_offset: int) -> int | N
 
 
 def ends_with_whole_batch(records: FileRecords, position: int) -> bool:
-    """Whether its length or its checksum shows that the invalid rest of the file is one batch, with all bytes."""
+    """Whether its length or its checksum shows that the invalid rest of the file is one batch, with all bytes.
+
+    A rest that the disk cannot read may be.
+    """
     size = records.size - position
     if not HEADER_SIZE <= size <= LARGE_BYTES:
         return False
     file = records.open()
-    data = pread_fully(file.fd, size, position)
+    data, unreadable = pread_around(file.fd, size, position)
     _, length, _, _, checksum, *_ = HEADER.unpack_from(data)
-    return bool(length == size - LOG_OVERHEAD or checksum == crc32c(data[ATTRIBUTES_OFFSET:]))
+    return bool(unreadable or length == size - LOG_OVERHEAD or checksum == crc32c(data[ATTRIBUTES_OFFSET:]))

@@ -46,7 +46,7 @@ def _put_link(log: PartitionLog, found: JournalLink | None, *, sync: bool = Fals
     """Have the link say that the whole log is synced, and that it has no term."""
     log.journal.link = JournalLink(log.log_end_offset)
     if sync or found is None or found.is_open or found.synced_offset != log.log_end_offset:
-        write_link(log.directory, log.journal.link, sync=sync)
+        write_link(log.directory, log.journal.link, sync=sync or (found is not None and found.is_open))
     if found is None:
         log.local.note_new_name()
 

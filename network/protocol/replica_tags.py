@@ -383,9 +383,39 @@ class HeldPartition(Struct):
     absent: list[int] = array(int32)
 
 
+class Lack(IntEnum):
+    """What is missing of a partition's only copy."""
+
+    LOG = 0
+    END = 1
+    """Its log ends below an offset that it had synced."""
+    JOURNAL = 2
+
+    def describe(self, partitions: str) -> str:
+        """Say what a broker lacks of the `partitions`, which are counted and named, and how to cure that."""
+        what, cure = _LACKS[self]
+        return (
+            f"lacks {what} {partitions}. They stay offline. {cure}. If the records are lost for good, "
+            "`odradek log give-up --missing` starts all such partitions with the records that are left"
+        )
+
+
+_LACKS = {
+    Lack.LOG: ("the only copy of", "Mount its disk or correct log.dirs, and restart it"),
+    Lack.END: ("the only copy of the last records of", "Stop it, put the whole segment files back, and start it"),
+    Lack.JOURNAL: (
+        "the journal, which may have the only copy of the last records of",
+        "Stop it, put .odradek_journal back into their log directory, and start it",
+    ),
+}
+
+
 class MissingCopy(Struct):
     topic: str = string()
     partition: int = int32()
+    lack: int = int8(tag=0)
+    knows_end: bool = boolean(tag=1)
+    """Whether giving it up reuses no offset."""
 
 
 class OutsideReplica(Struct):
@@ -407,14 +437,17 @@ class HeldBack(Message, flexible=0):
 
 
 class GiveUp(Message, flexible=0):
-    """From an operator to a leader: repair the partition now, and drop the damaged offsets that no copy has."""
+    """From an operator to a leader: repair the partition now, and drop the damaged offsets that no copy has.
+
+    A broker that has the partition in `HeldBack.missing` starts it with what is left instead.
+    """
 
     topic: str = string()
     partition: int = int32()
     is_forced: bool = boolean()
     """Also while a copy cannot be reached."""
     is_for_missing: bool = boolean(tag=0)
-    """To any broker, in place of the above: start the partitions in `HeldBack.missing` with empty logs."""
+    """To any broker, in place of the above: start all partitions in `HeldBack.missing` with what is left."""
 
 
 class GivenUp(Message, flexible=0):

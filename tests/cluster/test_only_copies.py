@@ -1,11 +1,13 @@
-"""An empty log does not replace a partition's only copy."""
+"""An empty or shortened log does not replace a partition's only copy."""
 
+import os
 import re
 import shlex
 import shutil
 
 import pytest
 
+from odradek.log.journal.layout import JOURNAL_FILE
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from tests.support import wire
@@ -22,7 +24,9 @@ SETTINGS = {
     "transaction.state.log.replication.factor": "1",
     "transaction.state.log.min.isr": "1",
 }
+SEGMENT = f"{0:020d}.log"
 TOPIC_ZNODE = "/brokers/topics/orders"
+SYNCS = "odradek.default.sync.enable"
 UNCLEAN = "unclean.leader.election.enable"
 
 
@@ -119,20 +123,55 @@ def test_a_partition_is_offline_until_its_disk_is_back(make_site):
     assert site.write("orders") == 1
 
 
-def test_an_emptied_directory_is_missing_and_a_shortened_only_copy_is_reported(make_site):
+def test_an_emptied_directory_and_a_shortened_log_wait_until_they_are_given_up(make_site):
     site = make_site()
-    site.begin("orders", "shortened")
+    site.brokers[0].settings[SYNCS] = "true"
+    site.begin("orders", "shortened", "unwanted")
     assert site.owner.stop() == 0
     for path in (site.owner.data / "orders-0").iterdir():
         path.unlink()
-    (site.owner.data / "shortened-0" / f"{0:020d}.log").write_bytes(b"")
+    for topic in ("shortened", "unwanted"):
+        (site.owner.data / f"{topic}-0" / SEGMENT).write_bytes(b"")
     site.bring_back(site.owner)
     command = site.wait_missing("orders")
-    assert (
-        "the only replica of 1 partition has lost records at its end (shortened-0)" in site.owner.log_file.read_text()
-    )
-    assert site.run(command).code == 0
-    assert site.write("orders") == 0
+    assert "the last records of 2 partitions: shortened-0, unwanted-0. They stay offline. Stop it" in site.health()[1]
+    site.delete("unwanted")
+    assert not (site.owner.data / "unwanted-0").exists()
+    done = site.run("log give-up shortened:0")
+    assert (done.code, "may be reused" in done.err, site.write("shortened")) == (0, False, 1)
+    assert site.wait_missing("orders") == command
+    assert (site.run(command).code, site.write("orders")) == (0, 1)
+
+
+def test_a_copy_without_the_hidden_files_waits_for_its_journal(make_site):
+    site = make_site()
+    site.brokers[0].settings[SYNCS] = "true"
+    site.begin("orders", "payments")
+    owner, old = site.owner, site.owner.directory / "old"
+    synced = (owner.data / "orders-0" / SEGMENT).stat().st_size
+    assert [site.write(topic) for topic in ("orders", "orders", "payments")] == [1, 2, 1]
+    owner.kill()
+    os.truncate(owner.data / "orders-0" / SEGMENT, synced)  # as a loss of power does
+    owner.data.rename(old)
+
+    def start_on_a_copy():
+        shutil.copytree(old, owner.data, ignore=shutil.ignore_patterns(".*"))
+        site.bring_back(owner)
+        eventually(lambda: "lacks the journal" in site.health()[1], lambda: site.health()[1])
+        code, text = site.health()
+        assert (code, "orders-0, payments-0" in text, "put .odradek_journal back" in text) == (2, True, True)
+
+    start_on_a_copy()
+    assert owner.stop() == 0
+    shutil.copy(old / JOURNAL_FILE, owner.data)
+    site.bring_back(owner)
+    assert (site.write("orders"), site.write("payments")) == (3, 2)
+    assert owner.stop() == 0
+    shutil.rmtree(owner.data)
+    start_on_a_copy()
+    done = site.run("log give-up --missing")
+    assert (done.code, "Offsets of orders-0, payments-0 may be reused" in " ".join(done.err.split())) == (0, True)
+    assert (site.write("payments"), (owner.data / JOURNAL_FILE).exists()) == (2, True)
 
 
 def test_one_command_gives_all_up_and_their_topics_can_be_deleted(make_site):

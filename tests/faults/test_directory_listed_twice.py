@@ -34,9 +34,9 @@ def test_the_start_is_refused_and_strays_are_restored(make_cluster):
         name = renamed_dir_name(TopicPartition(topic, 0), DirectoryKind.STRAY, SystemChance())
         broker.replica(topic, 0).rename(broker.data / name)
     broker.start()
-    eventually(lambda: "the only copy of 1 partition is not in log.dirs: recreated-0." in broker.log_file.read_text())
+    eventually(lambda: "lacks the only copy of 1 partition: recreated-0." in broker.log_file.read_text())
     assert run("log", "give-up", "--missing", "-b", cluster.bootstrap).code == 0
     for topic, values in expected.items():
         cluster.wait_topic(topic, 1)
-        wire.wait_for_end(broker, topic, len(values))
+        wire.wait_for_end(broker, topic, len(VALUES))  # the one that is given up reuses no offset
         assert [record.value for record in wire.records_of(wire.fetch(broker, topic, 0))] == values

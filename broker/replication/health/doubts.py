@@ -84,11 +84,12 @@ class Doubts:
             self.judge(log, high_watermarks, snapshot, stopped.get(log.parent_dir, {}).get(log.topic_partition))
         for tp in logs.waiting():
             self._pending[tp] = Doubt.LOST if self._has_stored_loss(tp) else Doubt.UNSURE
+        for tp, end in logs.incomplete.ends.items():
+            if end.synced or tp in logs.incomplete.held:  # a high watermark alone may be an earlier topic's
+                self._pending[tp] = Doubt.LOST
         for path in logs.live_log_dirs:
             self.store_losses(path)
         _log_doubts({tp: doubt for tp, doubt in self._pending.items() if _is_replicated(snapshot, tp)})
-        lost = (tp for tp, doubt in self._pending.items() if doubt is Doubt.LOST and logs.get_log(tp) is not None)
-        _log_only_replicas(sorted(tp for tp in lost if snapshot.partition(*tp) and not _is_replicated(snapshot, tp)))
 
     def judge(
         self,
@@ -228,15 +229,6 @@ def _doubt_of(log: PartitionLog, stopped: StoppedLog | None, high_watermark: int
 def _is_replicated(snapshot: MetadataSnapshot, tp: TopicPartition) -> bool:
     metadata = snapshot.partition(*tp)
     return metadata is not None and len(metadata.replicas) > 1
-
-
-def _log_only_replicas(shortened: list[TopicPartition]) -> None:
-    if shortened:
-        logger.error(
-            "the only replica of %s has lost records at its end (%s); new records reuse their offsets",
-            counted(len(shortened), "partition"),
-            first_few(shortened, _NAMED),
-        )
 
 
 def _log_doubts(doubts: Mapping[TopicPartition, Doubt]) -> None:

@@ -1,8 +1,9 @@
-"""Keeps an empty log from replacing a partition's only copy, as after a start on a disk that is not mounted.
+"""Keeps an empty or shortened log from replacing a partition's only copy, as on a disk that is not mounted.
 
-The replica creates no log, and neither leads nor follows, under any controller. One that reads its report takes it out
-of the ISR, and leaves the partition without a leader unless another has all its records. That ends with a start that
-finds the log, an unclean election, `give_up`, or the topic's deletion.
+The replica creates no log, opens none that is held (`log/management/incomplete_logs.py`), and neither leads nor
+follows, under any controller. One that reads its report takes it out of the ISR, and leaves the partition without a
+leader unless another has all its records. That ends with a start that finds the whole log, an unclean election,
+`give_up`, or the topic's deletion.
 """
 
 from __future__ import annotations
@@ -16,9 +17,10 @@ from odradek.broker.replication.replica.events import OnlyCopyJudged
 from odradek.broker.replication.replica.state import OnlyCopy
 from odradek.controller.topic_names import TRANSACTION_TOPIC
 from odradek.log.config import LogConfig
+from odradek.log.management.manager import LogManager
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
-from odradek.network.protocol.replica_tags import Doubt, Guidance, carried
+from odradek.network.protocol.replica_tags import Doubt, Guidance, Lack, MissingCopy, carried
 from odradek.reporting.plurals import counted, first_few
 
 logger = logging.getLogger("broker.replication.health.only_copies")
@@ -36,7 +38,8 @@ def judge(partition: Partition, state: LeaderAndIsrPartitionState, *, takes_repo
         return OnlyCopy.UNAFFECTED
     if logs.get_log(partition.topic_partition) is not None:
         return OnlyCopy.UNAFFECTED
-    if logs.offline_log_dirs and replica.state.only_copy is OnlyCopy.UNAFFECTED:
+    is_held = partition.topic_partition in logs.incomplete.held
+    if logs.offline_log_dirs and replica.state.only_copy is OnlyCopy.UNAFFECTED and not is_held:
         return OnlyCopy.UNAFFECTED  # no log is created then either, and the controller hears of a storage error
     guidance, is_guarded = carried(state, Guidance) or Guidance(), replica.state.guidance.is_guarded
     if guidance.is_chosen or _may_start_empty(partition):
@@ -60,19 +63,40 @@ def _may_start_empty(partition: Partition) -> bool:
     return LogConfig.from_mapping(overrides, logs.default_config).unclean_leader_election_enable
 
 
-def announce(missing: Sequence[TopicPartition]) -> None:
-    if missing:
-        logger.error(
-            "the only copy of %s is not in log.dirs: %s. They stay offline. Mount the disk or correct log.dirs, and "
-            "restart this broker. If the records are lost for good, `odradek log give-up --missing` starts all such "
-            "partitions with what other replicas have, or empty",
-            counted(len(missing), "partition"),
-            first_few(missing, _NAMED),
-        )
+def go_on(partition: Partition, state: LeaderAndIsrPartitionState, topic_id: bytes) -> None:
+    """Give an only replica that has lost records the log that is left, once `judge` allows that.
+
+    Unless another replica leads, the log continues after the lost offsets. Raises `StorageError`.
+    """
+    logs = partition.environment.log_manager
+    logs.open_held(partition.topic_partition)
+    if partition.replica.state.doubt is Doubt.LOST and state.leader in (logs.broker_id, NO_LEADER):
+        partition.ensure_log(state, topic_id)
+        log = partition.log
+        assert log is not None
+        logs.skip_lost_end(log)
+        logger.warning("%s: continuing at offset %d without its lost records", log.topic_partition, log.log_end_offset)
+
+
+def describe(logs: LogManager, tp: TopicPartition) -> MissingCopy:
+    """What is missing of a partition's only copy."""
+    found = MissingCopy(topic=tp.topic, partition=tp.partition)
+    if (held := logs.incomplete.held.get(tp)) is not None:
+        config = LogConfig.from_mapping(logs.topic_overrides(tp.topic), logs.default_config)
+        found.lack = Lack.JOURNAL if held.lacks_journal else Lack.END
+        found.knows_end = config.syncs_by_default and not (held.lacks_journal or config.remote_storage_enable)
+    return found
+
+
+def announce(logs: LogManager, missing: Sequence[TopicPartition]) -> None:
+    for lack in Lack:
+        if found := [tp for tp in missing if describe(logs, tp).lack == lack]:
+            named = f"{counted(len(found), 'partition')}: {first_few(found, _NAMED)}"
+            logger.error("this broker %s", lack.describe(named))
 
 
 def without_logs(partitions: Iterable[Partition], snapshot: MetadataSnapshot) -> list[Partition]:
-    """The replicas whose log is missing and that no other can stand in for, until they have an empty log."""
+    """The replicas whose log is missing or held, and that no other can stand in for, until they go on."""
     lost = {tp for tp, standing in snapshot.standings.items() if standing.is_lost}
     verdicts = ((each, each.replica.state.only_copy) for each in partitions)
     return [
@@ -83,7 +107,7 @@ def without_logs(partitions: Iterable[Partition], snapshot: MetadataSnapshot) ->
 
 
 def give_up(partitions: Iterable[Partition]) -> None:
-    """Lets these replicas create empty logs at the next LeaderAndIsr request. Call it under the state change lock."""
+    """Let these replicas go on at the next LeaderAndIsr request. Call it under the state change lock."""
     for each in (it for it in partitions if it.replica.state.only_copy is not OnlyCopy.UNAFFECTED):
-        logger.warning("%s: its records are given up, and it starts with an empty log", each.topic_partition)
+        logger.warning("%s: its missing records are given up", each.topic_partition)
         each.replica.take(OnlyCopyJudged(OnlyCopy.GIVEN_UP))

@@ -33,7 +33,7 @@ from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMe
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
-from odradek.network.protocol.replica_tags import MARK, History, OutsideReplica
+from odradek.network.protocol.replica_tags import MARK, History, Lack, OutsideReplica
 from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.reporting.plurals import counted, first_few
 
@@ -163,8 +163,8 @@ class Picture:
     """The partitions with several replicas on one machine, apart from those that are being reassigned."""
     ongoing: dict[TopicPartition, Ongoing] = field(default_factory=dict, kw_only=True)
     isolated: list[int] = field(default_factory=list, kw_only=True)
-    missing_copies: dict[int, list[TopicPartition]] = field(default_factory=dict, kw_only=True)
-    """By broker: the partitions whose only copy it should have, and lacks."""
+    missing_copies: dict[int, dict[TopicPartition, int]] = field(default_factory=dict, kw_only=True)
+    """By broker: the partitions whose only copy it should have, each with its `Lack`."""
     unused_logs: list[UnusedLog] = field(default_factory=list, kw_only=True)
     machines: Machines = field(default_factory=Machines, kw_only=True)
 
@@ -275,7 +275,9 @@ def look(client: ClusterClient) -> Picture:
             picture.seen[broker] = frozenset(seen.brokers)
             picture.disks += _disks(client, broker)
             held_back = held_back_on(client, broker, _TIMEOUT_MS)
-            picture.missing_copies[broker] = sorted(TopicPartition(it.topic, it.partition) for it in held_back.missing)
+            picture.missing_copies[broker] = {
+                TopicPartition(it.topic, it.partition): it.lack for it in held_back.missing
+            }
             picture.outside += [(broker, each) for each in held_back.outside]
             if picture.under_replicated:
                 picture.held_back |= {TopicPartition(it.topic, it.partition): it.absent for it in held_back.partitions}
@@ -386,11 +388,10 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
 
 def _missing_lines(picture: Picture) -> list[str]:
     return [
-        listing(f"broker {broker} lacks the only copy of {counted(len(missing), 'partition')}", missing)
-        + ". They stay offline. Mount its disk or correct log.dirs, and restart it. If the records are lost for good, "
-        "`odradek log give-up --missing` starts all such partitions with what other replicas have, or empty"
+        f"broker {broker} {lack.describe(listing(counted(len(found), 'partition'), found))}"
         for broker, missing in picture.missing_copies.items()
-        if missing
+        for lack in Lack
+        if (found := sorted(tp for tp in missing if missing[tp] == lack))
     ]
 
 

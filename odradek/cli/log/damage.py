@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
 
 import click
 from rich.filesize import decimal
@@ -30,13 +31,15 @@ from odradek.network.protocol.messages.describe_log_dirs import (
     DescribeLogDirsResponse,
     SetAsideFile,
 )
-from odradek.network.protocol.replica_tags import GivenUp, GiveUp, carried, tags_of
+from odradek.network.protocol.replica_tags import GivenUp, GiveUp, MissingCopy, carried, tags_of
 from odradek.reporting.plurals import counted
 from odradek.timer.polling import wait_until
 
 _GIVE_UP_MS = 600_000
 _ELECTION_MS = 60_000
 _LOOK_MS = 250
+
+_Missing = dict[int, dict[TopicPartition, MissingCopy]]
 
 
 @click.command("scrub")
@@ -114,59 +117,78 @@ def _ask_of_scrub(client: ClusterClient, broker: int, request: DescribeLogDirsRe
 @click.option(
     "--missing",
     is_flag=True,
-    help="In place of TOPIC:PARTITION, give up every partition whose log is missing on all its in-sync replicas, "
-    "including the internal ones. They start with what other replicas have, or empty. The brokers must be running.",
+    help="In place of TOPIC:PARTITION, give up every partition whose only copy is missing, lacks its end or lacks its "
+    "journal, including the internal ones. They start with the records that are left. The brokers must be running.",
 )
 def give_up(partition: str | None, bootstrap_server: str, force: bool, missing: bool) -> None:
-    """Give up the damaged offsets of a partition that no replica has intact, so that consumers can continue.
+    """Give up the damaged or missing records of a partition that no replica has, so that consumers can continue.
 
-    Their records are lost; the damaged bytes are kept in .salvaged files. Whatever another copy has is repaired
-    instead. Requires Delete on the topic.
+    The records are lost; damaged bytes are kept in .salvaged files. Whatever another copy has is repaired instead.
+    Requires Delete on the topic.
     """
     if missing == (partition is not None):
         raise CommandError("specify exactly one of TOPIC:PARTITION and --missing", exit_code=2)
-    if partition is not None:
-        _give_up_damage(partition, bootstrap_server, force)
-        return
+    match = re.fullmatch(r"([^:]+):([0-9]{1,9})", partition or "")
+    if match is None and not missing:
+        raise CommandError(f"{partition!r} is not TOPIC:PARTITION", exit_code=2)
     with cluster(bootstrap_server) as client:
-        _give_up_missing(client)
+        if match is None:
+            asked = GiveUp(is_for_missing=True)
+            if found := _missing_copies(client, client.brokers(), asked):
+                _give_up_missing(client, found, asked)
+            else:
+                note("Nothing was given up: no running broker lacks the only copy of a partition.")
+            return
+        tp = TopicPartition(match[1], int(match[2]))
+        asked, found = GiveUp(topic=tp.topic, partition=tp.partition, is_forced=force), {}
+        replicas = current_replicas(client, [tp])[tp]  # names one that does not exist
+        leader = client.metadata([tp.topic]).topics[tp.topic].partitions[tp.partition].leader
+        if leader < 0:
+            found = _missing_copies(client, client.brokers().keys() & replicas, asked)
+        else:  # Kafka's controller keeps a leader that lacks its log
+            with suppress(CommandError):  # giving up damage needs no right on the cluster
+                found = _missing_copies(client, [leader], asked)
+        if found:
+            _give_up_missing(client, found, asked)
+        else:
+            _give_up_damage(client, tp, asked)
 
 
-def _give_up_missing(client: ClusterClient) -> None:
-    def missing_on(broker: int) -> list[TopicPartition]:
-        return [TopicPartition(each.topic, each.partition) for each in held_back_on(client, broker).missing]
+def _missing_copies(client: ClusterClient, brokers: Iterable[int], asked: GiveUp) -> _Missing:
+    """The only copies that these brokers lack, as far as they are `asked` for."""
+    found: _Missing = {}
+    for broker in sorted(brokers):
+        for each in held_back_on(client, broker).missing:
+            if asked.is_for_missing or (each.topic, each.partition) == (asked.topic, asked.partition):
+                found.setdefault(broker, {})[TopicPartition(each.topic, each.partition)] = each
+    return found
 
-    by_broker = {broker: found for broker in sorted(client.brokers()) if (found := missing_on(broker))}
-    if not by_broker:
-        note("Nothing was given up: no running broker lacks the only copy of a partition.")
-        return
-    request = DeleteRecordsRequest(unknown_tags=tags_of(GiveUp(is_for_missing=True)))
-    for broker, partitions in by_broker.items():
+
+def _give_up_missing(client: ClusterClient, by_broker: _Missing, asked: GiveUp) -> None:
+    request = DeleteRecordsRequest(unknown_tags=tags_of(asked))
+    for broker, found in by_broker.items():
         outcome = carried(client.call_broker(broker, request, _ELECTION_MS), GivenUp) or GivenUp()
         check_code(outcome.error_code, None, f"the partitions of broker {broker}")
-        say(f"Gave up the records of {names(partitions)}.", broker=broker, given_up=list(map(str, sorted(partitions))))
-    given_up = {each for partitions in by_broker.values() for each in partitions}
+        say(f"Gave up the missing records of {names(found)}.", broker=broker, given_up=list(map(str, sorted(found))))
+    given_up = {tp: each for found in by_broker.values() for tp, each in found.items()}
+    if unsure := [tp for tp, each in given_up.items() if not each.knows_end]:
+        warn(
+            f"Offsets of {names(unsure)} may be reused: without the journal, a broker may not know how far a log has "
+            "reached. Check the committed offsets of their groups, which would skip new records."
+        )
 
     def are_led() -> bool:
         topics = client.metadata().topics.values()
         unled = ((topic.name, number) for topic in topics for number, it in topic.partitions.items() if it.leader < 0)
-        return given_up.isdisjoint(unled) and not any(map(missing_on, by_broker))
+        return given_up.keys().isdisjoint(unled) and not _missing_copies(client, by_broker, asked)
 
     if not wait_until(are_led, client.clock, _ELECTION_MS):
         raise CommandError("some of these partitions have no leader yet; see `odradek cluster health`")
 
 
-def _give_up_damage(partition: str, bootstrap_server: str, force: bool) -> None:
-    match = re.fullmatch(r"([^:]+):([0-9]{1,9})", partition)
-    if match is None:
-        raise CommandError(f"{partition!r} is not TOPIC:PARTITION", exit_code=2)
-    tp = TopicPartition(match[1], int(match[2]))
-    request = DeleteRecordsRequest(
-        unknown_tags=tags_of(GiveUp(topic=tp.topic, partition=tp.partition, is_forced=force))
-    )
-    with cluster(bootstrap_server) as client:
-        current_replicas(client, [tp])  # names one that does not exist
-        outcome = carried(client.call_leader(*tp, request, _GIVE_UP_MS), GivenUp)
+def _give_up_damage(client: ClusterClient, tp: TopicPartition, asked: GiveUp) -> None:
+    request = DeleteRecordsRequest(unknown_tags=tags_of(asked))
+    outcome = carried(client.call_leader(*tp, request, _GIVE_UP_MS), GivenUp)
     if outcome is None:
         raise CommandError(f"the leader of {tp} is Apache Kafka or an earlier release, which cannot give offsets up")
     if outcome.offsets:

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from odradek.log.directory.log_dir import Lane
 from odradek.log.management.settings import LogManagerSettings
+from odradek.log.recovery.strays import Assignment
 from tests.unit.log.harness import SMALL
 from tests.unit.log.management.manager_harness import Broker, crash
 
@@ -13,12 +14,12 @@ SETTINGS = LogManagerSettings(cleaner_enabled=False, has_journals=True, file_del
 
 
 class Machine(Broker):
-    def __init__(self, directory, config=CONFIG, settings=SETTINGS):
+    def __init__(self, directory, config=CONFIG, settings=SETTINGS, *, has_only_replicas=False):
         super().__init__(directory / "a", directory / "b", config=config, settings=settings)
         self.syncs, self.checkpoints = deque(), deque()
         for log_dir in self.manager.sync_rounds:
             log_dir.submit = self._submit
-        self.start()
+        self.manager.startup(lambda tp, topic_id: Assignment(tp, 1, is_only=True) if has_only_replicas else None)
 
     def _submit(self, lane, work):
         if lane is Lane.BACKGROUND:

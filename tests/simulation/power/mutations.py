@@ -4,6 +4,7 @@ import sys
 
 from odradek.log.directory.files import DirectoryFiles
 from odradek.log.journal import layout, link, writer
+from odradek.log.management.maintenance import LogMaintenance
 from odradek.log.partition import stopping
 from odradek.log.partition.journaling import LogJournal
 from odradek.log.partition.local.local_log import LocalLog
@@ -103,6 +104,11 @@ def one_sync_of_the_log_directory_serves_later_names(patch):
 @mutation(Invariant.DURABILITY, "write", "roll", "stop", "write", "write")
 def a_clean_stop_syncs_no_names(patch):
     skip(patch, stopping, "fsync_directory", within="flush_for_stop")
+
+
+@mutation(Invariant.RESTART, "write", "write", "stop", "truncate", "stop", "start_over")
+def a_cut_precedes_the_lower_recovery_point(patch):
+    patch.setattr(LogMaintenance, "lower_recovery_points", lambda maintenance, limits: None)
 
 
 if __name__ == "__main__":

@@ -117,9 +117,13 @@ class Run:
         self.disk.put(str(self.root / "copy"), content)
         if again is not None:
             self._watch("copy", again)
-        machine = Machine(self.root / "copy")
+        machine = Machine(self.root / "copy", has_only_replicas=True)
         try:
             alarms = [*self.root.glob("copy/*/journal-*"), *self.root.glob(f"copy/*/{LOSSES_FILE}"), *machine.failed]
+            incomplete = machine.manager.incomplete
+            emptied = [tp for tp in incomplete.ends if any(self.root.glob(f"copy/*/{tp}.*-stray"))]
+            if waiting := [*incomplete.held, *emptied]:
+                raise InvariantBroken(Invariant.RESTART, f"{when}: {waiting} need an operator")
             for tp, kept, possible in zip(PARTITIONS, *promises, strict=True):
                 log = machine.manager.get_log(tp)
                 found = set() if log is None else set(contents(log))

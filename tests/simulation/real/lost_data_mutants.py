@@ -20,7 +20,8 @@ from odradek.controller.zk.znodes import topics
 from odradek.controller.zk.znodes.payloads import Eligibility
 from odradek.log.deletion import cuts
 from odradek.log.directory.admission import GO, RULES, Use
-from odradek.log.recovery import loader
+from odradek.log.management import incomplete_logs, manager
+from odradek.log.recovery import journal_replay, loader
 from odradek.network.protocol.replica_tags import Doubt
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations
@@ -240,3 +241,23 @@ def a_recovery_keeps_what_follows_a_lost_end(patch):
 @mutation(Invariant.DURABILITY, only_replicas.a_bit_that_flips_before_a_crash_costs_one_batch)
 def damage_passes_for_a_torn_tail(patch):
     patch.setattr(loader._Loader, "_keep_damage", lambda self, segment, synced: False)
+
+
+@mutation(Invariant.CLEAN_ELECTION, only_replicas.a_shortened_only_replica_is_given_up)
+def a_shortened_only_replica_leads(patch):
+    patch.setattr(incomplete_logs, "ends_below", lambda directory, names, synced, start: False)
+
+
+@mutation(Invariant.CLEAN_ELECTION, only_replicas.an_only_replica_waits_for_its_journal)
+def a_missing_journal_is_ignored(patch):
+    patch.setattr(journal_replay.Replay, "_apply_salvaged", lambda self, directories: [])
+
+
+@mutation(Invariant.CLEAN_ELECTION, only_replicas.an_earlier_copy_does_not_replace_a_missing_only_replica)
+def a_start_forgets_how_far_a_log_must_reach(patch):
+    patch.setattr(incomplete_logs, "read_lost_ends", lambda directory: {})
+
+
+@mutation(Invariant.DURABILITY, only_replicas.a_shortened_only_replica_is_given_up)
+def giving_up_reuses_offsets(patch):
+    patch.setattr(manager, "skip_lost_end", lambda log, end: None)

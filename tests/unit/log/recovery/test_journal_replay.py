@@ -182,7 +182,7 @@ def test_nothing_is_written_into_a_segment_that_an_operator_has_changed(crashed,
     other, first = bytes(batch(b"other")), crashed.whole[: crashed.synced]
     content = {"shorter": b"", "another prefix": other, "other batches": first + (1).to_bytes(8) + other[8:]}
     crashed.segment.unlink() if change == "gone" else crashed.segment.write_bytes(content[change])
-    expected = {"another prefix": [b"other"], "other batches": [VALUES[0], b"other"]}.get(change, [])
+    expected = {"another prefix": [b"other"], "other batches": [VALUES[0], b"other"], "shorter": []}.get(change)
     assert (crashed.start(), crashed.alarms) == (expected, (True, True))
 
 

@@ -133,7 +133,8 @@ def test_a_future_log_without_its_source_is_set_aside(tmp_path):
     assert [tree(path) for path in tmp_path.glob("*-stray")] == [before]
 
 
-@pytest.mark.parametrize(("lost", "is_clean"), [("*", True), ("0*", True), ("*.log", True), ("*", False)])
+@pytest.mark.parametrize("is_clean", [True, False])
+@pytest.mark.parametrize("lost", ["*", "0*", "*.log"])
 def test_an_emptied_directory_is_set_aside_and_gives_no_empty_log(tmp_path, lost, is_clean):
     directory = write(tmp_path)
     for path in directory.glob(lost):
@@ -146,9 +147,15 @@ def test_an_emptied_directory_is_set_aside_and_gives_no_empty_log(tmp_path, lost
     assert (spare.name.endswith("-stray"), tree(spare)) == (True, left)
 
 
-@pytest.mark.parametrize(("count", "lost", "is_clean"), [(0, "*", True), (0, "*", False), (40, "0*", False)])
-def test_a_directory_that_had_no_records_or_may_have_been_starting_over_is_loaded(tmp_path, count, lost, is_clean):
-    for path in write(tmp_path, count).glob(lost):
+def test_after_a_clean_stop_any_file_shows_that_a_directory_was_emptied(tmp_path):
+    for path in [*write(tmp_path).glob("*.log"), tmp_path / "recovery-point-offset-checkpoint"]:
+        path.unlink()
+    assert Broker(tmp_path).start().get_log(A0) is None
+
+
+@pytest.mark.parametrize("is_clean", [True, False])
+def test_a_directory_that_had_no_records_is_loaded(tmp_path, is_clean):
+    for path in write(tmp_path, 0).iterdir():
         path.unlink()
     if not is_clean:
         (tmp_path / ".kafka_cleanshutdown").unlink()
