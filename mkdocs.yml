@@ -71,6 +71,7 @@ nav:
       - Kafka's tools in the image: command-line/kafka-tools.md
   - Data frames:
       - Reading a topic: frames/reading.md
+      - Writing a frame: frames/writing.md
   - Schema registry:
       - Overview: registry/README.md
       - Managing schemas: registry/command-line.md

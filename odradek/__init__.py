@@ -5,7 +5,7 @@
     with Cluster(brokers=3) as cluster:
         print(cluster.bootstrap_servers)
 
-`read_topic` gives a topic of any Kafka cluster as a table for pandas, Polars or DuckDB.
+`read_topic` gives a topic of any Kafka cluster as a table for pandas, Polars or DuckDB, and `write_topic` stores one.
 
 Brokers run in child processes. `odradek.broker`, `odradek.spark_jobs` and the other top-level folders of the
 repository are subpackages; in a checkout they are symbolic links.
@@ -23,12 +23,14 @@ if TYPE_CHECKING:
     from odradek.topic_io.reading import consume_topic as consume_topic
     from odradek.topic_io.reading import read_topic as read_topic
     from odradek.topic_io.reading import scan_topic as scan_topic
+    from odradek.topic_io.writing import write_topic as write_topic
 
 __all__ = ["Cluster", "ClusterError"]  # `import *` must work without the extra `frames`
 
 _MODULES = {
     **dict.fromkeys(__all__, "odradek.cluster"),
     **dict.fromkeys(("consume_topic", "read_topic", "scan_topic"), "odradek.topic_io.reading"),
+    "write_topic": "odradek.topic_io.writing",
 }
 
 sys.meta_path.insert(0, FINDER)

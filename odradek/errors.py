@@ -27,6 +27,14 @@ class RecordValueError(ClusterError, ValueError):
         self.partition, self.offset = partition, offset
 
 
+class RowValueError(ClusterError, ValueError):
+    """The `row` of a data frame, counted from 0, cannot be written exactly. Only the first `stored` rows are stored."""
+
+    def __init__(self, message: str, row: int = -1, stored: int = 0) -> None:
+        super().__init__(message)
+        self.row, self.stored = row, stored
+
+
 class FaultNotFiredError(AssertionError):
     """The block of a fault has ended, and no request has matched it."""
 

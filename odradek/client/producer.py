@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 import select
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -137,11 +137,17 @@ class Producer:
         """Queue batches. Waits for responses while the buffer is full."""
         partition = TopicPartition(*partition)
         for batch in batches:
-            waiting = self._hold(batch, self._clock.monotonic_ms() + self.settings.delivery_timeout_ms)
-            self._queues.setdefault(partition, deque()).append(waiting)
-            self._dispatch()
-            while self._buffered > self.settings.buffer_bytes:
-                self._step()
+            self.send_together({partition: [batch]})
+
+    def send_together(self, batches: Mapping[TopicPartition, Iterable[Batch]]) -> None:
+        """Like `send`, but queue all batches before any is sent, so that many partitions share a request."""
+        deadline_ms = self._clock.monotonic_ms() + self.settings.delivery_timeout_ms
+        for partition, own in batches.items():
+            for batch in own:
+                self._queues.setdefault(partition, deque()).append(self._hold(batch, deadline_ms))
+        self._dispatch()
+        while self._buffered > self.settings.buffer_bytes:
+            self._step()
 
     def flush(self, leaving: int = 0) -> None:
         """Wait until at most `leaving` batches are unacknowledged."""

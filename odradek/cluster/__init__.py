@@ -100,7 +100,7 @@ class Cluster:
         if partitioner not in _PARTITIONERS:
             raise ValueError(f"partitioner must be one of {', '.join(_PARTITIONERS)}, not {partitioner!r}")
         self.brokers = brokers
-        self._partitioner = partitioner
+        self.partitioner = partitioner
         self._arguments = [f"--brokers={brokers}", f"--port={port}", f"--log-level={log_level}"]
         settings = {**(_ON_TEMPORARY_DATA if data_dir is None else {}), **(config or {})}
         self._arguments += [f"--override={key}={_text(value)}" for key, value in settings.items()]
@@ -312,7 +312,7 @@ class Cluster:
             raise TypeError("produce needs at least one value")
         pairs = list(headers.items() if isinstance(headers, Mapping) else headers)
         with suggesting("kafka.aio.produce"):
-            return self._exchange(topic, timeout).produce(values, key, pairs, partition, timestamp, self._partitioner)
+            return self._exchange(topic, timeout).produce(values, key, pairs, partition, timestamp, self.partitioner)
 
     def consume(self, topic: str, count: int | None = None, *, timeout: float = 30) -> list[Record]:
         """Wait for the first ``count`` records of a topic, or without ``count`` return all that it holds now.

@@ -15,7 +15,7 @@ from odradek.client.transaction import TransactionError, TransactionFencedError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ErrorCode
-from odradek.spark_jobs.connector.writing import claims, markers, sink
+from odradek.spark_jobs.connector.writing import claims, markers
 from odradek.spark_jobs.connector.writing.effectively_once import BATCH_ID, QUERY_ID
 from odradek.spark_jobs.connector.writing.sink import OdradekStreamWriter, OdradekWriter
 from tests.contract.test_spark_sink import Query
@@ -85,7 +85,7 @@ def query(cluster):
 
 @pytest.fixture
 def drivers(query, monkeypatch, tmp_path):
-    monkeypatch.setattr(sink, "GATHER_BATCHES", 1)
+    monkeypatch.setattr("odradek.frames.records.spread.GATHER_BATCHES", 1)
 
     def new(is_stream=True, application=None):
         (directory := tmp_path / (application or uuid.uuid4().hex)).mkdir(exist_ok=True)

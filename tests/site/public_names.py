@@ -2,12 +2,12 @@
 
 IMPORTS = {
     "odradek": (
-        "Cluster ClusterError consume_topic read_topic scan_topic",
+        "Cluster ClusterError consume_topic read_topic scan_topic write_topic",
         "[A cluster in a program](../start/python.md), and [topics as data frames](../frames/reading.md)",
     ),
     "odradek.cluster": ("Fault Record SchemaRegistry", "What its methods return"),
     "odradek.errors": (
-        "ClusterConfigWarning ClusterTimeoutError FaultNotFiredError InvalidFaultError RecordValueError TopicWarning",
+        "ClusterConfigWarning ClusterTimeoutError FaultNotFiredError InvalidFaultError RecordValueError RowValueError TopicWarning",
         "What its methods raise, or warn with",
     ),
     "odradek.pytest_plugin": (

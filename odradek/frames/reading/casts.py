@@ -60,7 +60,7 @@ def _field(structs: pa.Array, field: pa.Field) -> pa.Array:
     if (index := structs.type.get_field_index(field.name)) < 0:
         return pa.nulls(len(structs), field.type)
     try:
-        return _cast(structs.field(index), field.type)
+        return _cast(pc.struct_field(structs, [index]), field.type)  # it hides what lies under a null
     except ValueError as error:
         raise FieldError(field.name, error) from None
 
@@ -90,7 +90,7 @@ def _scalars(array: pa.Array, kind: pa.DataType) -> pa.Array:
     if is_bytes(kind):
         return pa.array([each and base64.b64decode(each, validate=True) for each in array.to_pylist()], kind)
     if pa.types.is_time(kind):
-        return _scalars(pc.utf8_replace_slice(array, 0, 0, "1970-01-01T"), pa.timestamp(kind.unit)).cast(kind)
+        return _scalars(pc.utf8_replace_slice(array, 0, 0, "1970-01-01T"), pa.timestamp("ns")).cast(kind)
     if pa.types.is_timestamp(kind) and kind.unit in ("s", "ms"):  # the text may end with more zeros than the unit has
         array = array.cast(pa.timestamp("us", kind.tz))
     return array.cast(pa.date32()).cast(kind) if pa.types.is_date(kind) else array.cast(kind)

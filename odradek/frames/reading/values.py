@@ -93,9 +93,9 @@ def _paths(kind: pa.DataType, prefix: str = "") -> Iterator[str]:
         yield from _paths(each.type, f"{prefix}{each.name}." if is_named else prefix)
 
 
-def subject_schema(registry: Registry, topic: str) -> Schema | None:
-    """Return the latest schema of a topic's values, or None if the registry lacks the subject. Raises RegistryError."""
+def subject_schema(registry: Registry, topic: str, part: str = "value") -> Schema | None:
+    """Return the latest schema of a topic's values or keys, or None without that subject. Raises RegistryError."""
     try:
-        return registry.by_subject(f"{topic}-value", "latest")
+        return registry.by_subject(f"{topic}-{part}", "latest")
     except UnknownSchemaError:
         return None

@@ -21,10 +21,10 @@ from pyspark.sql.types import StructType
 
 from odradek.client.transaction import TransactionError
 from odradek.frames.records.encoder import Columns, Headers, RowError, Slices, encode_batches
+from odradek.frames.records.spread import Placement, by_partition, gathered
 from odradek.frames.records.timestamps import HEADER, in_headers
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
-from odradek.platform.chance import SystemChance
 from odradek.spark_jobs.connector.kept_clients import clients
 from odradek.spark_jobs.connector.writing import effectively_once as once
 from odradek.spark_jobs.connector.writing.aborting import abort_earlier_run, abort_write
@@ -45,12 +45,7 @@ from odradek.timer.clock import Clock, SystemClock
 
 Int64s = npt.NDArray[np.int64]
 
-_RECORD_OVERHEAD = 36
-"""The most that a record without headers takes beside its key and its value."""
 _NO_TIMESTAMP = -1
-# Rows are gathered up to this size before they are spread over partitions, so that batches are worth sending.
-GATHER_BYTES = 8 * 1024 * 1024
-GATHER_BATCHES = 64
 
 
 @dataclass
@@ -195,7 +190,7 @@ def write_batches(
         producer = ContinuingProducer(options, client, clock)
         with contextlib.closing(producer):
             spread = _Spread(options, producer)
-            for table in _gathered(itertools.chain([first], batches)):
+            for table in gathered(itertools.chain([first], batches)):
                 spread.send(table, clock.wall_ms())
             producer.flush()
     return Written(producer.sent_records, producer.sent_bytes)
@@ -216,7 +211,7 @@ def write_once(
     try:
         with contextlib.closing(producer):
             spread = _Spread(options, producer)
-            for table in _gathered(batches):
+            for table in gathered(batches):
                 topics = rows_by_topic(table, options.topic)
                 tallies.add(table, topics)
                 if new := {name: rows for name, rows in topics.items() if not begun.has_committed(name)}:
@@ -238,35 +233,13 @@ def _client(options: WriteOptions) -> contextlib.AbstractContextManager[ClusterC
     return clients.borrowed(options.client, options.bootstrap_servers, options.client_id, options.security)
 
 
-def _gathered(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    waiting: list[pa.RecordBatch] = []
-    size = 0
-    for batch in batches:
-        if not batch.num_rows:
-            continue
-        waiting.append(batch)
-        size += batch.nbytes
-        if size >= GATHER_BYTES or len(waiting) >= GATHER_BATCHES:
-            yield _joined(waiting)
-            waiting, size = [], 0
-    if waiting:
-        yield _joined(waiting)
-
-
-def _joined(batches: list[pa.RecordBatch]) -> pa.RecordBatch:
-    if len(batches) == 1:
-        return batches[0]
-    (joined,) = pa.Table.from_batches(batches).combine_chunks().to_batches()
-    return joined
-
-
 class _Spread:
     """Gives each row of a table to its topic's partition."""
 
     def __init__(self, options: WriteOptions, producer: Producer) -> None:
         self._options = options
         self._producer = producer
-        self._turn = SystemChance().randrange(1 << 30)
+        self._placement = Placement(options.batch_bytes)
 
     def send(self, table: pa.RecordBatch, now_ms: int, topics: Mapping[str, Int64s] | None = None) -> None:
         """Encode and queue all rows, or these of each topic. Raises RowError for a row that can't be sent."""
@@ -276,13 +249,9 @@ class _Spread:
         for topic, rows in (topics or rows_by_topic(table, self._options.topic)).items():
             count = self._producer.partition_count(topic)
             targets = self._partitions(columns, rows, given, topic, count)
-            order = np.argsort(targets, kind="stable")
-            edges = np.searchsorted(targets[order], np.arange(count + 1))
-            for partition in range(count):
-                mine = rows[order[edges[partition] : edges[partition + 1]]]
-                if len(mine):
-                    encoded = encode_batches(columns, mine, self._options.batch_bytes, self._options.codec)
-                    self._producer.send((topic, partition), encoded)
+            for partition, mine in by_partition(rows, targets, count):
+                encoded = encode_batches(columns, mine, self._options.batch_bytes, self._options.codec)
+                self._producer.send((topic, partition), encoded)
 
     def _columns(self, by_name: Mapping[str, Any], count: int, now_ms: int) -> Columns:
         key, headers = by_name.get("key"), Headers.of(by_name.get("headers"), count)
@@ -308,16 +277,9 @@ class _Spread:
         )
 
     def _partitions(self, columns: Columns, rows: Int64s, given: Any, topic: str, count: int) -> Int64s:
-        """Choose each row's partition.
-
-        The partition column decides, or else the key's hash. Other rows go in runs that change partition with each
-        batch.
-        """
-        targets = Slices(columns.keys.data, columns.keys.edges[rows]).hashes()
-        keyless = targets < 0
-        targets %= count
-        if keyless.any():
-            self._place_keyless(columns, rows, targets, keyless, count)
+        """Choose each row's partition: that of the partition column, or else by Java's hash of the key."""
+        hashes = Slices(columns.keys.data, columns.keys.edges[rows]).hashes()
+        targets = self._placement.partitions(columns, rows, hashes, count)
         if given is not None and given.null_count < len(given):
             wanted = given.cast(pa.int64()).fill_null(-1).to_numpy(zero_copy_only=False)[rows]
             named = given.is_valid().to_numpy(zero_copy_only=False)[rows]
@@ -328,13 +290,3 @@ class _Spread:
                 )
             targets[named] = wanted[named]
         return targets
-
-    def _place_keyless(
-        self, columns: Columns, rows: Int64s, targets: Int64s, keyless: npt.NDArray[np.bool_], count: int
-    ) -> None:
-        where = np.flatnonzero(keyless)
-        edges = columns.values.edges[rows[where]]
-        size = np.cumsum(np.maximum(edges[:, 1] - edges[:, 0], 0) + _RECORD_OVERHEAD)
-        run = size // self._options.batch_bytes
-        targets[where] = (self._turn + run) % count
-        self._turn += int(run[-1]) + 1

@@ -73,8 +73,18 @@ def undeclared_properties(schema: Schema, kind: pa.DataType) -> list[str]:
 
 def as_json(array: pa.Array) -> pa.Array:
     """Encode an array as JSON texts, without a schema, and with ``NaN`` and ``Infinity``. Null stays null."""
-    write = _Planner(Checks(translated({}, ())[1])).value([], None, array.type)
-    return pc.if_else(array.is_valid(), p.joined(write(Values(array, np.arange(len(array)), {})), len(array)), None)
+    return plain_json(Values(array, np.arange(len(array)), {}))
+
+
+def plain_json(values: Values) -> pa.Array:
+    """Like `as_json`, but the values get a fault where the text is not valid JSON, or not exact."""
+    found = p.joined(_plain_writer(values.array.type)(values), len(values))
+    return pc.if_else(values.array.is_valid(), found, None) if values.array.null_count else found
+
+
+@functools.lru_cache(maxsize=32)
+def _plain_writer(kind: pa.DataType) -> Write:
+    return _Planner(Checks(translated({}, ())[1])).value([], None, kind)
 
 
 class _Planner:

@@ -1,0 +1,193 @@
+"""`write_topic` on a real cluster with a login and a registry."""
+
+import asyncio
+import io
+import json
+import signal
+from datetime import UTC, datetime
+from decimal import Decimal
+
+import duckdb
+import pandas as pd
+import polars as pl
+import pyarrow as pa
+import pytest
+from confluent_kafka import Producer
+from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
+from confluent_kafka.schema_registry.avro import AvroDeserializer
+from confluent_kafka.serialization import MessageField, SerializationContext
+
+from odradek import Cluster, ClusterError, read_topic, write_topic
+from odradek.client.key_placement import PARTITIONERS
+from odradek.errors import RowValueError, TopicWarning
+from odradek.frames.records import spread
+from odradek.topic_io import progress
+from tests.own_client import random_frames
+
+pytestmark = pytest.mark.filterwarnings("error::odradek.errors.TopicWarning")
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(security="SASL_PLAINTEXT", schema_registry=True) as running:
+        yield running
+
+
+@pytest.fixture
+def topic(cluster, request):
+    name = "".join(filter(str.isalnum, request.node.name))
+    cluster.create_topic(name, 3)
+    return name
+
+
+@pytest.fixture
+def single_batches(monkeypatch):
+    monkeypatch.setattr(spread, "GATHER_BATCHES", 1)
+
+
+def stored(cluster, topic):
+    return sorted(((each.key, each.value) for each in cluster.consume(topic)), key=repr)
+
+
+def stream(*columns):
+    batches = [pa.record_batch({"n": each}) for each in columns]
+    return pa.RecordBatchReader.from_batches(batches[0].schema, batches)
+
+
+@pytest.mark.parametrize("form", [None, "avro", "protobuf"])
+@pytest.mark.parametrize("library", random_frames.LIBRARIES)
+def test_frames_of_every_type_are_read_back_equal(cluster, topic, library, form):
+    for seed in range(2):
+        name, table = f"{topic}-{seed}", random_frames.table(seed, library, form)
+        frame, options = random_frames.LIBRARIES[library](table), {"format": form, "register": True} if form else {}
+        cluster.create_topic(name, 2)
+        assert write_topic(frame, name, cluster, key="id", **options) == len(table)
+        types = None if form else random_frames.read_types(table.schema)
+        found = read_topic(name, cluster, types=types)
+        for column in table.column_names:
+            by_id = dict(zip(found["id"].to_pylist(), random_frames.plain(found[column]), strict=True))
+            assert by_id == dict(enumerate(random_frames.plain(table[column]))), (seed, column)
+
+
+def test_the_records_are_json_with_keys_as_text(cluster, topic):
+    frame = duckdb.sql(
+        """select 7 id, 19.90::decimal(9,2) price, 'é"\n' note, timestamp_s '2026-01-02 03:04:05' placed, [1] items"""
+    )
+    assert write_topic(frame, topic, cluster, key="id", timestamp="placed", compression="zstd") == 1
+    (record,) = cluster.consume(topic)
+    text = '{"id":7,"price":19.90,"note":"é\\"\\n","placed":"2026-01-02T03:04:05.000000","items":[1]}'
+    assert (record.key, record.value.decode(), record.partition) == (b"7", text, PARTITIONERS["java"](b"7", 3))
+    assert record.timestamp == datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC).timestamp() * 1000
+
+
+def test_only_a_named_index_of_pandas_is_written(cluster, topic):
+    frame = pd.DataFrame({"n": [1, 2, 3]})
+    for each in (frame[frame.n != 2].iloc[[1]], frame[:1].rename_axis("row"), frame[1:2].set_index([["a"], "n"])):
+        write_topic(each, topic, cluster)
+    assert [json.loads(value) for _, value in stored(cluster, topic)] == [{"n": 1, "row": 0}, {"n": 2}, {"n": 3}]
+
+
+@pytest.mark.parametrize(
+    ("bad", "reason"),
+    [
+        (pa.array([0, 1], pa.timestamp("ns")), "field n: 1970-01-01 00:00:00.000000001 has more digits"),
+        (pa.array([0, 2**62], pa.timestamp("s")), "is out of range"),
+        (pa.array([[], [0, 1]], pa.large_list(pa.timestamp("ns", "UTC"))), "has more digits"),
+        (pa.array([0.5, float("nan")]), "nan is not a JSON number"),
+    ],
+)
+def test_a_value_that_would_change_names_its_row(cluster, topic, single_batches, bad, reason):
+    with pytest.raises(RowValueError, match=f"^row 3: .*{reason}.*; the first 2 rows are stored$") as raised:
+        write_topic(stream(bad[:1], bad[:1], bad), topic, cluster)
+    assert (raised.value.row, raised.value.stored, len(cluster.consume(topic))) == (3, 2, 2)
+
+
+@pytest.mark.parametrize(
+    ("frame", "options", "reason"),
+    [
+        (pl.DataFrame({"n": [1]}).lazy(), {}, "expected a data frame"),
+        (pd.DataFrame({"n": pd.to_timedelta([1])}), {}, "field n: the type duration"),
+        (pd.DataFrame({"n": pd.period_range("2026", periods=1)}), {}, "field n: the type extension"),
+        (pd.DataFrame({"n": [1, None]}), {"key": "n"}, "has floats"),
+        (pd.DataFrame({"n": [1]}), {"key": "id"}, "no single column 'id'; the columns are n"),
+        (pd.DataFrame({"n": [1], "value": ["a"]}), {"values": "text"}, "so drop n"),
+    ],
+)
+def test_a_frame_that_cannot_be_written_is_refused_at_once(cluster, frame, options, reason):
+    with pytest.raises((TypeError, ValueError), match=reason):
+        write_topic(frame, "never", cluster, **options)
+
+
+def test_a_record_that_the_topic_refuses_names_its_row(cluster):
+    cluster.create_topic("small", config={"max.message.bytes": 2000})
+    with pytest.raises(ClusterError, match=r"begins with row 70: .*; the first 70 rows are stored$"):
+        write_topic(pa.table({"text": ["x" * (3000 if n == 70 else 50) for n in range(99)]}), "small", cluster)
+    assert len(cluster.consume("small")) == 70
+
+
+def test_a_lost_response_stores_no_row_twice(cluster, topic):
+    with cluster.inject("Produce", topic=topic, disconnect=True, applied=True):
+        assert write_topic(pa.table({"n": range(50)}), topic, cluster, key="n") == 50
+    assert len(cluster.consume(topic)) == 50
+
+
+def test_the_subjects_of_the_topic_encode_keys_and_values(cluster, topic):
+    registry = SchemaRegistryClient(cluster.schema_registry.client_config)
+    price = {"type": "bytes", "logicalType": "decimal", "precision": 6, "scale": 2}
+    fields = [{"name": "id", "type": "int"}, {"name": "price", "type": price}]
+    registry.register_schema(f"{topic}-key", Schema('"long"', "AVRO"))
+    registry.register_schema(f"{topic}-value", Schema(json.dumps({"type": "record", "name": "R", "fields": fields})))
+    write_topic(pl.DataFrame({"id": [7], "price": [Decimal("19.9")]}), topic, cluster, key="id")
+    ((key, value),), decode = stored(cluster, topic), AvroDeserializer(registry)
+    assert decode(key, SerializationContext(topic, MessageField.KEY)) == 7
+    assert decode(value, SerializationContext(topic, MessageField.VALUE)) == {"id": 7, "price": Decimal("19.90")}
+    with pytest.raises(RowValueError, match=r"row 1: .*field id: 4294967296 is out of range.*no row is stored"):
+        write_topic(pl.DataFrame({"id": [1, 2**32], "price": [1, 2]}), topic, cluster)
+
+
+@pytest.mark.parametrize("values", ["json", "bytes"])
+def test_rows_that_were_read_keep_their_keys_headers_and_tombstones(cluster, topic, values):
+    cluster.produce(topic, '{"n":1}', None, key=b"\xff", headers={"trace": "a", "__value_schema_id": b"\0\0\0\0\1"})
+    write_topic(pl.DataFrame(read_topic(topic, cluster, values=values)), f"{topic}-copy", cluster, values=values)
+    headers = cluster.consume(topic)[0].headers[: 1 if values == "json" else 2]
+    assert [each[:3] for each in cluster.consume(f"{topic}-copy")] == [
+        (b'{"n":1}', b"\xff", headers),
+        (None, b"\xff", headers),
+    ]
+
+
+def test_keys_follow_confluent_kafka(cluster, topic, caplog):
+    def theirs(numbers):
+        producer = Producer(cluster.client_config)
+        for number in numbers:
+            producer.produce(topic, "{}", str(number))
+        assert producer.flush(30) == 0
+
+    theirs(range(5))
+    with pytest.raises(TopicWarning, match='add partitioner="librdkafka"'):
+        write_topic(pa.table({"id": range(30)}), topic, cluster, key="id")
+    write_topic(pa.table({"id": range(5)}), topic, cluster, key="id", partitioner="librdkafka")
+    theirs(range(30))
+    write_topic(pa.table({"id": range(30)}), topic, cluster, key="id")
+    assert len({(each.key, each.partition) for each in cluster.consume(topic)}) == 30
+    assert "follow librdkafka's hash" in caplog.text
+
+
+def test_ctrl_c_says_what_is_stored(cluster, topic, single_batches):
+    def batches():
+        yield pa.record_batch({"n": [1]})
+        signal.raise_signal(signal.SIGINT)
+
+    with pytest.raises(KeyboardInterrupt) as raised:
+        write_topic(pa.RecordBatchReader.from_batches(pa.schema({"n": pa.int64()}), batches()), topic, cluster)
+    assert raised.value.__notes__ == ["write_topic has stopped: no row is stored, and 1 more may be"]
+
+
+def test_it_shows_progress_and_works_in_an_event_loop(cluster, topic, monkeypatch):
+    async def write():
+        return write_topic(pl.DataFrame({"n": [1, 2]}), topic, cluster, progress=True)
+
+    monkeypatch.setattr(progress, "_QUIET_MS", 0)
+    monkeypatch.setattr("sys.stderr", shown := io.StringIO())
+    assert asyncio.run(write()) == 2
+    assert "% records: " in shown.getvalue()
