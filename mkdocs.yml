@@ -65,6 +65,7 @@ nav:
       - Spark: start/spark.md
   - Command line:
       - Producing and consuming: command-line/produce-and-consume.md
+      - CSV and Parquet files: command-line/files.md
       - Copying and replaying: command-line/copy.md
       - Schema registries: command-line/schemas.md
       - Coming from kcat and rpk: command-line/kcat-and-rpk.md

@@ -5,3 +5,7 @@ TOPIC, PARTITION, OFFSET = f"{PREFIX}topic", f"{PREFIX}partition", f"{PREFIX}off
 TIMESTAMP, KEY, HEADERS, TOMBSTONE = f"{PREFIX}timestamp", f"{PREFIX}key", f"{PREFIX}headers", f"{PREFIX}tombstone"
 ERROR = f"{PREFIX}error"
 """Why the value's columns are null, for a caller who has asked for nulls instead of a failure."""
+ALL = (TOPIC, PARTITION, OFFSET, TIMESTAMP, KEY, HEADERS, TOMBSTONE, ERROR)
+
+RAW_VALUES = b"odradek.raw-values"
+"""A key in the metadata of a Parquet file whose column "value" has each whole value, as text or bytes."""

@@ -104,6 +104,12 @@ def test_copy(cluster, tmp_path):
     assert sorted(replayed) == [f"{key} error=timeout" for key in ("ann", "bob", "bob", "eve")]
 
 
+def test_files(cluster, tmp_path):
+    outputs("files.md", cluster, tmp_path)
+    copied = commands.run("consume", "prices-copy", "-e", "--print-key", "-b", cluster.bootstrap).out
+    assert copied == '007\t{"id":"007","item":"pear","price":19.9}\n'
+
+
 def test_produce_and_consume(cluster, tmp_path):
     *_, last, formatted, _, count = outputs("produce-and-consume.md", cluster, tmp_path)
     assert len(last) == 5

@@ -7,7 +7,8 @@ IMPORTS = {
     ),
     "odradek.cluster": ("Fault Record SchemaRegistry", "What its methods return"),
     "odradek.errors": (
-        "ClusterConfigWarning ClusterTimeoutError FaultNotFiredError InvalidFaultError RecordValueError RowValueError TopicWarning",
+        "ClusterConfigWarning ClusterTimeoutError FaultNotFiredError InvalidFaultError RecordValueError RowValueError "
+        "TopicWarning",
         "What its methods raise, or warn with",
     ),
     "odradek.pytest_plugin": (

@@ -119,7 +119,7 @@ SOURCES = {
     "odradek/dev/faults/chaos.py": 1,
     "controller/zk/embedded/__main__.py": 1,
     "controller/zk/kazoo/connection.py": 1,  # the order of the servers
-    "spark_jobs/connector/writing/sink.py": 1,  # an executor's task
+    "odradek/frames/records/spread.py": 1,  # the first partition of rows without a key
     "spark_jobs/driver/checkpoint.py": 1,  # the id of a query
     "spark_jobs/tables/keys/memory.py": 1,  # the names of parts
     "spark_jobs/tables/formats/table.py": 1,  # tells apart the attempts of two runs

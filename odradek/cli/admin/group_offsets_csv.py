@@ -15,6 +15,7 @@ import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from odradek.cli.terminal.output import warn
+from odradek.cli.terminal.spreadsheets import FORMULA
 from odradek.client.errors import CommandError
 from odradek.client.groups.offsets import Target, as_partitions, new_offsets
 from odradek.log.topic_partition import TopicPartition
@@ -29,7 +30,7 @@ _MAX_ROW = 100_000  # a group id has at most 32,767 bytes, and quoting may doubl
 _QUOTED = f'"(?>(?:[^"]++|""){{0,{_MAX_ROW}}})"'
 _ROW = re.compile(rf'\s*\n|(?>(?:{_QUOTED}|[^\n"]++|"){{1,{_MAX_ROW + 1}}})\n?')
 """Blank lines, or one row."""
-_FORMULA = re.compile(r"'*+(?:[\t\r\n]|\s*+[-=+@\uff0d\uff1d\uff0b\uff20])")
+_FORMULA = re.compile(f"'*+(?:{FORMULA.pattern})")
 
 
 def to_csv(groups: Mapping[str, Offsets], *, with_group: bool) -> str:

@@ -8,6 +8,7 @@ import os
 import signal
 import sys
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import click
@@ -20,9 +21,11 @@ from odradek.cli.records.consuming.receipts import Receipts
 from odradek.cli.records.consuming.session import MEMBERS, Session
 from odradek.cli.records.consuming.share_session import ShareSession
 from odradek.cli.records.consuming.subscription import Subscription
+from odradek.cli.records.files import require_arrow
 from odradek.cli.records.filter_options import chosen_filter, filter_options, judge
 from odradek.cli.records.range_options import check_range, chosen_range, given_options, range_options
 from odradek.cli.records.schema_options import Decode, decoders, decoding_options
+from odradek.cli.schemas.registry_options import given as kept
 from odradek.cli.terminal.option_types import Milliseconds
 from odradek.cli.terminal.output import is_for_people, item_text, note, own_form, prefer, warn
 from odradek.cli.terminal.signals import Interrupts
@@ -40,6 +43,7 @@ _NOT_IN_SHARE_GROUPS = {
     "from_beginning": _SET_CONFIG.format("share.auto.offset.reset=earliest"),
     **{level: _SET_CONFIG.format(f"share.isolation.level={level}") for level in ("read_committed", "read_uncommitted")},
     **dict.fromkeys(("exit_at_end", "until"), "use --timeout-ms or --max"),
+    "to_file": "use a consumer group",
 }
 
 
@@ -75,6 +79,17 @@ _NOT_IN_SHARE_GROUPS = {
     help="For a record that cannot be decoded or judged: exit, skip it, or print it undecoded. The last two warn. "
     "Default: fail.",
 )  # fmt: skip
+@click.option(
+    "--to-file", type=click.Path(dir_okay=False, path_type=Path), metavar="FILE",
+    help="Write the records that exist now as the rows of this .parquet or .csv file, which appears when it is whole.",
+)  # fmt: skip
+@click.option(
+    "--values", type=click.Choice(["json", "text", "bytes"]),
+    help="How --to-file reads values. Default: with the subject TOPIC-value if the registry has it, otherwise json.",
+)  # fmt: skip
+@click.option(
+    "--keep-formulas", is_flag=True, help="In a CSV file, put no apostrophe before text that looks like a formula."
+)
 def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> None:
     """Print the records of the topics, one on each line, until Ctrl-C or one of the options ends it.
 
@@ -84,6 +99,11 @@ def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> N
     pipe or file unchanged, and to a terminal with control characters escaped.
     """
     check_options(options)
+    if options["to_file"] is not None:
+        _export(topics, bootstrap_server, options)
+        return
+    if options["values"] or options["keep_formulas"]:
+        raise CommandError("--values and --keep-formulas need --to-file", exit_code=2)
     subscription = Subscription(topics, options["partition"], is_regex=options["regex"])
     chosen, (decode_key, decode_value) = chosen_filter(options), decoders()
     if options["on_decode_error"] is not None and not (chosen or decode_key or decode_value):
@@ -95,6 +115,21 @@ def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> N
     maximum, has_end = options["maximum"], options["exit_at_end"] or options["until"] is not None
     if maximum is not None and printer.count < maximum and not has_end and not printer.pipe.is_closed():
         raise CommandError(f"received only {printer.count} of {counted(maximum, 'record')}")
+
+
+def _export(topics: tuple[str, ...], bootstrap_server: str, options: dict[str, Any]) -> None:
+    check_range(
+        options, *(("to_file", each) for each in ("regex", "format", "print_key", "print_offset", "timeout_ms"))
+    )
+    if options["to_file"].suffix.lower() not in (".parquet", ".csv") or len(topics) > 1:
+        raise CommandError("--to-file takes one topic, and a name that ends with .parquet or .csv", exit_code=2)
+    chosen = chosen_filter(options)
+    if options["on_decode_error"] == "raw" or (not chosen and kept("decode") in ("key", "both")):
+        raise CommandError("a file has the keys as bytes, and the raw values only with --values bytes", exit_code=2)
+    require_arrow("--to-file")
+    from odradek.cli.records.files.export import export
+
+    export(topics[0], bootstrap_server, options, judge(chosen, *decoders()) if chosen else None)
 
 
 def print_records(

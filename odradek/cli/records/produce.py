@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
 import shlex
 import signal
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 import click
-from click.core import ParameterSource
 
 from odradek.cli.connection.client import bootstrap_option, cluster
+from odradek.cli.records.files.csv_input import BadFile
+from odradek.cli.records.files.key_field import Parse, with_key_field
+from odradek.cli.records.files.tables import CSV_OPTIONS, Table, checked_tables, csv_options
 from odradek.cli.records.json_values import JsonValues, check_json_lines
 from odradek.cli.records.lines import Intake, TextFormat
 from odradek.cli.records.produce_input import BadLine, Encode, LineReader, LongLine, encoded, parse_json
@@ -32,6 +35,8 @@ from odradek.reporting.plurals import counted
 from odradek.timer.clock import SystemClock
 
 _SIGNAL_CHECK_MS = 100
+_TABLES = ("csv", "parquet")
+_ROWS_AT_ONCE = 1000
 _T = TypeVar("_T")
 
 
@@ -59,12 +64,17 @@ class _Command(click.Command):
     help="Read this file instead of standard input. Repeatable.",
 )  # fmt: skip
 @click.option(
-    "--input", "input_format", default="lines", type=click.Choice(["lines", "json", "json-values"]), show_default=True,
+    "--input", "input_format", type=click.Choice(["lines", "json", "json-values", "csv", "parquet"]),
     help="json: objects with key, value, headers, timestamp and partition, as `consume --json` prints them, or a dump "
-    "of `kcat -J`. json-values: each JSON value is a record's value. Both may be indented, or in an array.",
+    "of `kcat -J`. json-values: each JSON value is a record's value. Both may be indented, or in an array. "
+    "csv, parquet: each row is a JSON object. Default: parquet for .parquet files, csv for .csv and .tsv files with "
+    "--key-field, a schema or an option for CSV, otherwise lines.",
 )  # fmt: skip
 @click.option("--key-separator", help="Each line is KEY, this separator, VALUE. Empty lines are skipped.")
 @click.option("--key", "-k", help="The key of every record that has none.")
+@click.option(
+    "--key-field", metavar="NAME", help="Take each key from this column, or this field of a JSON value (a.b)."
+)
 @click.option("--header", "-H", "headers", multiple=True, metavar="KEY=VALUE", help="Add to every record. Repeatable.")
 @click.option(
     "--timestamp", metavar="MS|ISO8601",
@@ -95,6 +105,7 @@ class _Command(click.Command):
     "--linger-ms", default=20, type=Milliseconds(0), show_default=True,
     help="How long a line from a pipe or terminal waits for others to share its batch.",
 )  # fmt: skip
+@csv_options
 @encoding_options
 def command(
     topic: str,
@@ -106,46 +117,56 @@ def command(
     acks: str,
     partitioner: str | None,
     files: tuple[Path, ...] = (),
-    input_format: str = "lines",
+    input_format: str | None = None,
     key: str | None = None,
     headers: tuple[str, ...] = (),
     timestamp: str | None = None,
     linger_ms: int = 20,
     ignore_partition: bool = False,
+    **options: Any,
 ) -> None:
-    """Send each line of standard input, or of files, to TOPIC as a record.
+    """Send each line of standard input or of files, or each row of CSV or Parquet, to TOPIC as a record.
 
     A record goes to --partition, else to the partition in its JSON line, else to the one of its key. A line's
     partition does not count if its partition_count differs from the topic's. Records without a key go to a different
     partition with each batch. With --acks all, a retry stores no record twice.
 
     The lines before a bad line or a signal are still sent. After any failure, the message says how many records were
-    stored and at which line the command stopped.
+    stored and at which line the command stopped. CSV and Parquet are checked to their end before anything is sent.
     """
-    _check(input_format, key, key_separator, null_marker)
+    is_implied = input_format is None and key_separator is None and null_marker is None
+    input_format = input_format or (_implied_format(files, options) if is_implied else "lines")
+    _check(input_format, key, key_separator, null_marker, options)
     if ignore_partition and input_format != "json":
         raise CommandError("--ignore-partition requires --input json", exit_code=2)
     stamp = None if timestamp is None else timestamp_ms(timestamp, "--timestamp")
     own_headers = tuple(map(_header, headers))
-    is_chosen = click.get_current_context().get_parameter_source("input_format") is ParameterSource.COMMANDLINE
-    if not is_chosen and key_separator is None and null_marker is None and not has_schema("value"):
+    if is_implied and input_format == "lines" and not has_schema("value"):
         for path in files:
             check_json_lines(path)
     encode_key, encode_value = encoders(topic)  # after the checks, because it may register schemas
-    text_format = TextFormat(_bytes(key_separator), _bytes(null_marker), encode_key, encode_value)
-    is_json = input_format == "json"
-    parse = partial(parse_json, encode_key=encode_key, encode_value=encode_value) if is_json else text_format.parse
+
+    def parser(of_key: Encode | None, of_value: Encode | None) -> Parse:
+        if input_format == "json":
+            return partial(parse_json, encode_key=of_key, encode_value=of_value)
+        return TextFormat(_bytes(key_separator), _bytes(null_marker), of_key, of_value).parse
+
+    parse = parser(encode_key, encode_value)
+    if options["key_field"] is not None:
+        parse = with_key_field(options["key_field"], parse, parser(None, None) if encode_value else None, encode_key)
     layout = _json_layout(input_format, encode_value if key_separator is None else None)
-    intake = Intake(parse, _key(key, encode_key), own_headers, partition is None and not ignore_partition)
-    feed = _Feed(intake, stamp, linger_ms, layout)
+    is_table, is_placed = input_format in _TABLES, partition is None and not ignore_partition
+    intake = Intake(_already_parsed if is_table else parse, _key(key, encode_key), own_headers, is_placed)
+    feed = _Feed(intake, stamp, linger_ms, layout, "row" if input_format == "parquet" else "line")
+    checked = checked_tables(input_format, files, options, parse, (encode_key, encode_value))
     sender = None
     try:
-        with cluster(bootstrap_server) as client:
+        with checked if is_table else contextlib.nullcontext(None) as tables, cluster(bootstrap_server) as client:
             required = -1 if acks == "all" else int(acks)
             sender = Sender(client, topic, partition, codec_named(compression), required)
             if partitioner is not None:
                 sender.use(partitioner)
-            feed.run(sender, files, TimestampCheck(client, topic))
+            feed.run(sender, files, TimestampCheck(client, topic), tables)
     except CommandError as error:
         if sender is None:
             raise
@@ -156,11 +177,35 @@ def command(
         say("", topic=topic, records=sender.sent)
 
 
-def _check(input_format: str, key: str | None, separator: str | None, null_marker: str | None) -> None:
+def _implied_format(files: tuple[Path, ...], options: Mapping[str, Any]) -> str:
+    """The format for a command line without --input. A CSV file alone is still sent as lines, with a warning."""
+    suffixes = {each.suffix.lower() for each in files}
+    if ".parquet" in suffixes:
+        return "parquet"
+    if not suffixes.isdisjoint((".csv", ".tsv")):
+        if has_schema("value") or any(options[each] for each in ("key_field", *CSV_OPTIONS)):
+            return "csv"
+        warn("each line is sent as it is, even a header; add --input csv to send the rows as JSON, or --input lines")
+    return "json-values" if options["key_field"] is not None and not has_schema("value") else "lines"
+
+
+def _already_parsed(record: Any) -> Any:
+    return record
+
+
+def _check(
+    input_format: str, key: str | None, separator: str | None, null_marker: str | None, options: Mapping[str, Any]
+) -> None:
+    if input_format != "csv" and (unused := [each for each in CSV_OPTIONS if options[each]]):
+        raise CommandError(f"--{unused[0].replace('_', '-')} requires --input csv", exit_code=2)
+    if options["key_field"] is not None and (key is not None or separator is not None):
+        raise CommandError("--key-field cannot be combined with --key or --key-separator", exit_code=2)
     if separator == "":
         raise CommandError("--key-separator cannot be empty", exit_code=2)
-    if input_format == "json" and (separator is not None or null_marker is not None):
-        raise CommandError("--input json cannot be combined with --key-separator or --null-marker", exit_code=2)
+    if input_format in ("json", *_TABLES) and (separator is not None or null_marker is not None):
+        raise CommandError(
+            f"--input {input_format} cannot be combined with --key-separator or --null-marker", exit_code=2
+        )
     if input_format == "json-values" and separator is not None:
         raise CommandError("--input json-values cannot be combined with --key-separator", exit_code=2)
     if key is not None and separator is not None:
@@ -205,7 +250,10 @@ def _header(text: str) -> tuple[str, bytes]:
 class _Feed:
     """Passes the input to a sender. Lines are numbered through all files."""
 
-    def __init__(self, intake: Intake, timestamp: int | None, linger_ms: int, layout: _JsonLayout | None) -> None:
+    def __init__(
+        self, intake: Intake, timestamp: int | None, linger_ms: int, layout: _JsonLayout | None, unit: str = "line"
+    ) -> None:
+        self._unit = unit
         self._intake = intake
         self._layout = layout
         self._values: JsonValues | None = None
@@ -215,7 +263,7 @@ class _Feed:
         self._timestamp = timestamp
         self._linger_ms = linger_ms
         self._clock = SystemClock()
-        self._files: list[tuple[int, Path]] = []
+        self._files: list[tuple[int, Path | str]] = []
         """Each with the number of the line before its first."""
         self._interrupts = Interrupts()
         """The first signal ends the input. A second one gives up on what is not acknowledged yet."""
@@ -223,16 +271,25 @@ class _Feed:
         """None after its warning."""
         self._has_warned_of_returns = False
 
-    def run(self, sender: Sender, files: tuple[Path, ...], timestamps: TimestampCheck | None = None) -> None:
-        """Send all of the input. Raises CommandError after sending what came before a bad line or a signal."""
+    def run(
+        self,
+        sender: Sender,
+        files: tuple[Path, ...],
+        timestamps: TimestampCheck | None = None,
+        tables: list[Table] | None = None,
+    ) -> None:
+        """Send the files, or their `tables`. Raises CommandError after sending what precedes a bad line or a signal."""
         self._timestamps = timestamps
         if self._timestamp is not None:
             self._check_timestamp(self._clock.wall_ms(), self._timestamp, None)
         with self._interrupts.caught(), self._interrupts.deferred():
             try:
                 try:
-                    self._read_all(sender, files)
-                except BadLine as error:
+                    if tables is None:
+                        self._read_all(sender, files)
+                    else:
+                        self._add_tables(sender, tables)
+                except (BadLine, BadFile) as error:
                     sender.flush()
                     raise CommandError(f"{self._place(self._intake.number + 1)} {error}") from None
                 sender.flush()
@@ -246,7 +303,7 @@ class _Feed:
         number = sender.first_unsent or self._intake.number + 1
         if not is_for_people():
             say("", topic=topic, records=sender.sent, uncertain=sender.uncertain, stopped_at=self._place(number))
-        return CommandError(f"{error}; {sender.outcome(self._place(number), 'lines')}", error.exit_code)
+        return CommandError(f"{error}; {sender.outcome(self._place(number), f'{self._unit}s')}", error.exit_code)
 
     def _check_timestamp(self, now_ms: int, timestamp: int, number: int | None) -> bool:
         """Returns whether later ones are to be checked too."""
@@ -259,8 +316,17 @@ class _Feed:
     def _place(self, number: int) -> str:
         for before, path in reversed(self._files):
             if before < number:
-                return f"line {number - before} of {path}"
+                return f"{self._unit} {number - before} of {path}"
         return f"line {number}"
+
+    def _add_tables(self, sender: Sender, tables: list[Table]) -> None:
+        for name, size, records, last in tables:
+            self._files.append((before := self._intake.number, name))
+            numbered = ((before + number, record) for number, record in records())
+            with _progress(Path(name), size) as show:
+                while self._interrupts.number is None and (some := list(itertools.islice(numbered, _ROWS_AT_ONCE))):
+                    self._add(sender, some)
+                    show(size * (self._intake.number - before) // last)
 
     def _read_all(self, sender: Sender, files: tuple[Path, ...]) -> None:
         if not files:
@@ -329,7 +395,7 @@ class _Feed:
         finally:
             self._intake.number = self._before + values.line - 1
 
-    def _add(self, sender: Sender, texts: Iterable[tuple[int, bytes]]) -> None:
+    def _add(self, sender: Sender, texts: Iterable[tuple[int, Any]]) -> None:
         now = self._clock.wall_ms()
         check = partial(self._check_timestamp, now)
         self._intake.add(sender.batcher, texts, now if self._timestamp is None else self._timestamp, check)

@@ -28,7 +28,7 @@ from odradek.client.errors import CommandError
 
 if TYPE_CHECKING:
     from odradek.schemas.identity import Headers
-    from odradek.schemas.registry.client import Registry
+    from odradek.schemas.registry.client import Registry, Schema
 
 Decode = Callable[..., object]
 """Takes a key or value and, optionally, the record's headers. Returns a JSON value. Raises CommandError."""
@@ -42,10 +42,12 @@ _ID = re.compile(r"[0-9]{1,10}")
 
 @dataclasses.dataclass(frozen=True)
 class Encoder:
-    """An `Encode` that knows whether its schema is one of arrays."""
+    """An `Encode` with its schema and Protobuf message, and whether that is a schema of arrays."""
 
     encode: Encode
     describes_arrays: bool
+    schema: Schema
+    message: str | None
 
     def __call__(self, value: object) -> bytes:
         return self.encode(value)
@@ -193,7 +195,7 @@ def _encoder(registry: Registry, topic: str, part: str, option: str, content: di
             reason = f"{error}; correct the input, or choose another schema with {option}"
             raise BadLine(f"has a key that {reason}" if part == "key" else reason) from None
 
-    return Encoder(encode, encoder.describes_arrays())
+    return Encoder(encode, encoder.describes_arrays(), encoder.schema, given(f"{part}_message"))
 
 
 def _refuse_unused(needed: str) -> None:

@@ -8,7 +8,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from odradek.frames.record_columns import ERROR, HEADERS, KEY, OFFSET, PARTITION, TIMESTAMP, TOMBSTONE, TOPIC
+from odradek.frames.record_columns import ALL, ERROR, HEADERS, KEY, TOMBSTONE
 from odradek.frames.records.columns import HEADERS_TYPE
 from odradek.frames.schemas.columnar.arrays import assembled, integers_of, valid_of
 from odradek.frames.schemas.encoding import values as v
@@ -18,8 +18,6 @@ from odradek.frames.writing.plain_types import plain, plain_type
 from odradek.reporting.plurals import first_few
 from odradek.schemas.identity import HEADER_NAMES
 from odradek.schemas.registry.client import Schema
-
-_ADDED = (TOPIC, PARTITION, OFFSET, TIMESTAMP, KEY, HEADERS, TOMBSTONE, ERROR)
 
 
 class BadRow(ValueError):
@@ -43,7 +41,7 @@ class RowEncoder:
             if name is not None and (not isinstance(name, str) or schema.names.count(name) != 1):
                 raise ValueError(f"there is no single column {name!r}; the columns are {first_few(schema.names, 30)}")
         self._key, self._timestamp = KEY if key is None and KEY in schema.names else key, timestamp
-        self._fields = [name for name in schema.names if name not in _ADDED]
+        self._fields = [name for name in schema.names if name not in ALL]
         if not self._fields or len(set(schema.names)) < len(schema.names):
             raise ValueError(f"the value needs columns with distinct names; they are {first_few(schema.names, 30)}")
         self._is_raw = is_raw
@@ -126,8 +124,8 @@ class RowEncoder:
 
 
 def _milliseconds(values: v.Values) -> pa.Array:
-    """A record's timestamp has no finer unit, and one without a zone is taken for UTC."""
+    """A record's timestamp has no finer unit, and one without a zone is taken for UTC. -1 means none."""
     found = pc.floor_temporal(values.array.cast(pa.timestamp(values.array.type.unit)), unit="millisecond")
     numbers = found.cast(pa.timestamp("ms")).cast(pa.int64())
-    values.refuse(pc.less(numbers, 0).fill_null(False).to_numpy(zero_copy_only=False), "is before 1970")
+    values.refuse(pc.less(numbers, -1).fill_null(False).to_numpy(zero_copy_only=False), "is before 1970")
     return numbers

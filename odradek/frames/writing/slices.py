@@ -19,7 +19,7 @@ def sliced(frame: Any) -> tuple[pa.RecordBatchReader, int | None]:
 
     Of pandas' index, only the named levels are columns. Raises TypeError for an object that is no frame.
     """
-    if isinstance(frame, getattr(sys.modules.get("pandas"), "DataFrame", ())):
+    if (pandas := sys.modules.get("pandas")) is not None and isinstance(frame, pandas.DataFrame):
         # Its own stream would leave out a named RangeIndex.
         frame = pa.Table.from_pandas(frame, preserve_index=any(each is not None for each in frame.index.names))
     if not hasattr(frame, "__arrow_c_stream__"):

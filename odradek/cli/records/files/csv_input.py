@@ -1,0 +1,242 @@
+"""Reads CSV files as people save them, and turns each row into the text of a JSON object.
+
+Cells are read as text. A column has numbers only if every cell is one that JSON's readers take unchanged, and a number
+keeps its digits. Whatever could be read in two ways is refused, with the option that settles it.
+"""
+
+from __future__ import annotations
+
+import base64
+import csv
+import io
+import itertools
+import json
+import re
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import BinaryIO
+
+from odradek.cli.records.produce_input import MAX_LINE_BYTES
+from odradek.frames.record_columns import ALL, KEY, TOMBSTONE
+from odradek.network.inputs.json_text import RoundedFloat, parse_number
+from odradek.network.inputs.text_files import marked_encoding
+
+_DELIMITERS = ",;\t|"
+_SAMPLE_LINES = 100
+_NOT_TEXT = re.compile("[\0\udc80-\udcff]")
+_DECLARATION = re.compile(r'"?sep=(.)"?\s*')
+_JSON_NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?P<fraction>\.[0-9]+)?(?P<exponent>[eE][+-]?[0-9]+)?")
+_SEPARATED = re.compile(
+    r"-?(?:[0-9]+,[0-9]+|[1-9][0-9]{0,2}(?:(?:,[0-9]{3})+(?:\.[0-9]+)?"
+    r"|(?:[.' \xa0\u202f\u2019][0-9]{3})+[.,][0-9]{1,2}))"
+)
+"""A number with a decimal comma, or with separators of thousands."""
+_THOUSANDS = re.compile(r"-?[1-9][0-9]{0,2}\.[0-9]{3}")
+_BASE64 = re.compile(r'\{"base64": "((?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?)"\}')
+_SWAPPED_MARKS = str.maketrans(",.", ".,")
+_TITLE = "if a title is above the header, remove it or add --header-line"
+_quoted = json.JSONEncoder(ensure_ascii=False).encode
+
+
+class BadFile(Exception):
+    """A file that cannot be read as rows. The text completes "line N ...", or for line 0 the file's name."""
+
+    def __init__(self, line: int, reason: str) -> None:
+        super().__init__(reason)
+        self.line = line
+
+
+@dataclass
+class CsvInput:
+    """Call `survey` for all files, and then `objects` for each, so that a column has one type in all of them.
+
+    `is_text` has the columns whose type the user or a schema has chosen. The methods raise `BadFile`.
+    """
+
+    delimiter: str | None
+    header_line: int | None
+    decimal_mark: str | None
+    is_text: Mapping[str, bool]
+    warn: Callable[[str], None]
+    kinds: dict[str, Counter[str]] = field(default_factory=dict)
+    """How many cells of each kind a column has had."""
+
+    def survey(self, file: BinaryIO) -> None:
+        """Check a file to its end, and count the kinds of its cells."""
+        first, names, delimiter, rows = self._table(file)
+        columns = [(at, name, self.kinds.setdefault(name, Counter())) for at, name in enumerate(names)]
+        columns = [each for each in columns if not self.is_text.get(each[1]) and each[1] not in ALL]
+        examples: dict[tuple[str, str], tuple[int, str]] = {}
+        for line, cells in rows:
+            for at, name, kinds in columns:
+                if cell := cells[at]:
+                    if (kind := self._kind(cell)) not in kinds:
+                        examples[name, kind] = line, cell
+                    kinds[kind] += 1
+        for (name, kind), (line, cell) in examples.items():
+            kinds, found = self.kinds[name], f"has {cell[:40]!r} in column {name!r}"
+            if "text" not in kinds and (doubt := self._doubt(kind, name, delimiter)):
+                raise BadFile(line, f"{found}, {doubt}, or add --text-column to keep it as text")
+            is_stray = kind == "text" and 2 * kinds[kind] < kinds.total() and not cell.isdigit()
+            if is_stray and name not in self.is_text:  # such as a row of totals or of units
+                self.warn(f"line {line} {found}, so all cells of that column are sent as text")
+        numeric = [name for name in names if self.kinds[name] and self._is_literal(name)]
+        if self.header_line is None and numeric and all(self._kind(name) != "text" for name in numeric):
+            raise BadFile(
+                first, f"looks like data; add a header, or --header-line {first} if these are the columns' names"
+            )
+
+    def objects(self, file: BinaryIO) -> Iterator[tuple[int, bytes | None, bytes | None]]:
+        """Each row's line, its JSON, and its key. An empty cell is null.
+
+        The columns that `consume` adds are left out of the JSON. They give the key, and mark tombstones.
+        """
+        _, names, _, rows = self._table(file)
+        columns = [
+            (index, _quoted(name) + ":", self._literal if self._is_literal(name) else _quoted)
+            for index, name in enumerate(names)
+            if name not in ALL
+        ]
+        key, tombstone = (names.index(each) if each in names else None for each in (KEY, TOMBSTONE))
+        for line, cells in rows:
+            members = ",".join([head + (write(cells[at]) if cells[at] else "null") for at, head, write in columns])
+            is_deleted = tombstone is not None and cells[tombstone].lower() == "true"
+            yield line, None if is_deleted else f"{{{members}}}".encode(), None if key is None else _key(cells[key])
+
+    def _with_point(self, cell: str) -> str:
+        return cell.strip().translate(_SWAPPED_MARKS) if self.decimal_mark == "comma" else cell.strip()
+
+    def _kind(self, cell: str) -> str:
+        text = self._with_point(cell)
+        if (number := _JSON_NUMBER.fullmatch(text)) is None:
+            return (
+                "boolean"
+                if text.lower() in ("true", "false")
+                else "separated"
+                if _SEPARATED.fullmatch(text)
+                else "text"
+            )
+        if number["exponent"] or text == "-0" or len(text) > 40:
+            return "text"
+        if number["fraction"]:
+            is_rounded = isinstance(parse_number(text), RoundedFloat)
+            return "text" if is_rounded else "thousands" if _THOUSANDS.fullmatch(text) else "fraction"
+        return "integer" if abs(whole := int(text)) <= 2**53 else "long" if -(2**63) <= whole < 2**63 else "text"
+
+    def _doubt(self, kind: str, name: str, delimiter: str) -> str | None:
+        """Why a column with this kind of cell may have other numbers than it seems."""
+        if kind == "separated" and self.decimal_mark is None:
+            return "with a decimal comma or a separator of thousands; add --decimal-mark comma, remove the separators"
+        if kind == "separated":
+            return f"which is no plain number with a decimal {self.decimal_mark}; remove the separators of thousands"
+        if (
+            kind == "thousands"
+            and delimiter == ";"
+            and self.decimal_mark is None
+            and "fraction" not in self.kinds[name]
+        ):
+            return "where the point may separate thousands; remove such separators, add --decimal-mark point"
+        return None
+
+    def _is_literal(self, name: str) -> bool:
+        """Whether a column has numbers or booleans."""
+        allowed = ({"boolean"}, {"integer", "long"}, {"integer", "fraction", "thousands"})
+        return not self.is_text.get(name, not any(self.kinds[name].keys() <= each for each in allowed))
+
+    def _literal(self, cell: str) -> str:
+        text = self._with_point(cell).lower()
+        return text if text in ("true", "false") or _JSON_NUMBER.fullmatch(text) else _quoted(cell)
+
+    def _table(self, file: BinaryIO) -> tuple[int, list[str], str, Iterator[tuple[int, list[str]]]]:
+        """The header's line, its names, the delimiter, and the rows with their lines. Empty columns are left out."""
+        skipped = (self.header_line or 1) - 1
+        lines = itertools.islice(_lines(file), skipped, None)
+        sample, delimiter = list(itertools.islice(lines, _SAMPLE_LINES)), self.delimiter
+        if sample and (declared := _DECLARATION.fullmatch(sample[0])):  # Excel's convention
+            sample[0], delimiter = "\n", delimiter or declared[1]
+        delimiter = delimiter or max(_DELIMITERS, key=lambda each: _fit(sample, each))
+        is_spaced = f"{delimiter} " in next(filter(str.strip, sample), "")
+        rows = _rows(itertools.chain(sample, lines), skipped, delimiter, is_spaced=is_spaced)
+        first, header = next(rows, (skipped + 1, []))
+        names = [each.strip() for each in header]
+        if not names:
+            raise BadFile(first, "should be the header, but the file has no more rows")
+        if twice := [name for name, count in Counter(names).items() if name and count > 1]:
+            raise BadFile(first, f"names the column {twice[0]!r} twice; rename one, or add a header if this is data")
+        return first, list(filter(None, names)), delimiter, _named_cells(rows, first, names, delimiter)
+
+
+def _key(cell: str) -> bytes | None:
+    found = _BASE64.fullmatch(cell)
+    return base64.b64decode(found[1]) if found else cell.encode() or None
+
+
+def _lines(file: BinaryIO) -> Iterator[str]:
+    file.seek(0)
+    mark, encoding = marked_encoding(file.read(4))
+    file.seek(len(mark))
+    text, number = io.TextIOWrapper(file, encoding or "UTF-8", "surrogateescape", newline=""), 0
+    try:
+        while line := text.readline(MAX_LINE_BYTES):
+            number += 1
+            if found := _NOT_TEXT.search(line):
+                cause = "has NUL bytes, as a workbook or UTF-16 without a byte order mark does"
+                raise BadFile(
+                    number, f"{cause if found[0] == chr(0) else 'is not valid UTF-8'}; save it as CSV in UTF-8"
+                )
+            if len(line) == MAX_LINE_BYTES:
+                raise BadFile(number, f"is longer than {MAX_LINE_BYTES} characters")
+            yield line
+    except UnicodeDecodeError as error:
+        raise BadFile(number + 1, f"or a later one is not valid {encoding}: {error.reason}") from None
+    finally:
+        if not file.closed:
+            text.detach()
+
+
+def _rows(lines: Iterable[str], before: int, delimiter: str, *, is_spaced: bool) -> Iterator[tuple[int, list[str]]]:
+    """The rows that are not empty, each with the line at which it begins."""
+    csv.field_size_limit(MAX_LINE_BYTES)
+    reader, line = csv.reader(lines, delimiter=delimiter, skipinitialspace=is_spaced, strict=True), before + 1
+    try:
+        for cells in reader:
+            if any(map(str.strip, cells)):
+                yield line, cells
+            line = before + reader.line_num + 1
+    except csv.Error as error:
+        raise BadFile(line, f'has a misplaced or unclosed quote ({error}); write a quote in a cell as ""') from None
+
+
+def _fit(sample: list[str], delimiter: str) -> tuple[int, int]:
+    """How many rows a delimiter splits as it does the header, and into how many cells.
+
+    If it splits most rows but not the first, that is a title, and the delimiter at least leads to the right message.
+    """
+    csv.field_size_limit(MAX_LINE_BYTES)
+    widths = [len(cells) for cells in csv.reader(sample, delimiter=delimiter) if any(map(str.strip, cells))] or [1]
+    if widths[0] > 1:
+        return widths.count(widths[0]), widths[0]
+    return 0, len(widths) > 1 and widths.count(1) <= len(widths) // 2
+
+
+def _named_cells(
+    rows: Iterator[tuple[int, list[str]]], first: int, names: list[str], delimiter: str
+) -> Iterator[tuple[int, list[str]]]:
+    """Check the rows against the header, and drop the empty cells of columns without a name."""
+    width, is_named = max(index for index, name in enumerate(names) if name) + 1, all(names)
+    for line, cells in rows:
+        if len(cells) < width or any(cells[len(names) :]):
+            raise BadFile(
+                line,
+                f"has {len(cells)} cells between {delimiter!r}, but the header in line {first} has {width}; quote a "
+                f"cell that contains the delimiter, or choose another with --delimiter; {_TITLE}",
+            )
+        if cells[0].lstrip("\ufeff").strip() == names[0] and width > 1 and cells[1:width] == names[1:width]:
+            raise BadFile(line, "repeats the header; remove it, or give each part its own --file")
+        if not is_named and (unnamed := [n for n, name in enumerate(names) if not name and any(cells[n : n + 1])]):
+            raise BadFile(
+                first,
+                f"has no name for column {unnamed[0] + 1}; name it, or save pandas' frame with index=False; {_TITLE}",
+            )
+        yield line, cells[:width] if is_named else [cell for name, cell in zip(names, cells, strict=False) if name]

@@ -1,0 +1,134 @@
+"""``odradek produce`` reads CSV and Parquet, and ``consume`` writes them."""
+
+import csv
+import json
+from datetime import datetime
+from decimal import Decimal
+
+import duckdb
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+
+from odradek.cli.records.files import export
+from tests.contract.test_produce_command import produce, produce_json, stored
+from tests.support import commands, wire
+
+
+def pairs(cluster, topic):
+    return [(each.key, each.value) for each in stored(cluster, topic)[0]]
+
+
+def to_file(cluster, topic, path, *options):
+    return commands.run("consume", topic, "-b", cluster.bootstrap, "--to-file", str(path), *options)
+
+
+def filled(cluster, *values):
+    topic = cluster.create_topic()
+    assert produce_json(cluster, topic, [{"value": each} for each in values]).code == 0
+    return topic
+
+
+def test_a_csv_file_is_checked_to_its_end(cluster, tmp_path):
+    topic, path = cluster.create_topic(), tmp_path / "a.csv"
+    path.write_text("id,price\n" + "007,19.90\n" * 5000 + "8\n")
+    done = produce(cluster, topic, "-f", str(path), "--key-field", "id")
+    assert (done.code, f"line 5002 of {path}" in done.err, pairs(cluster, topic)) == (1, True, []), done
+    assert produce(cluster, topic, "--input", "csv", "--key-field", "id", stdin=b"id,price\n007,19.90").code == 0
+    assert pairs(cluster, topic) == [(b"007", b'{"id":"007","price":19.90}')]
+
+
+def test_a_csv_file_alone_is_still_lines(cluster, tmp_path):
+    topic, path = cluster.create_topic(), tmp_path / "a.csv"
+    path.write_text("id\n1\n")
+    assert "add --input csv" in produce(cluster, topic, "-f", str(path)).err
+    assert pairs(cluster, topic) == [(None, b"id"), (None, b"1")]
+
+
+def test_the_key_from_a_field_of_json(cluster):
+    topic = cluster.create_topic()
+    done = produce(cluster, topic, "--key-field", "a.b", stdin=b'{"a": {"b": 1.50}}\n{"a.b": "x"}\n{"c": 1}\n')
+    assert (done.code, "line 3 has no field 'a.b' for --key-field; it has 'c'" in done.err) == (1, True), done
+    assert produce(cluster, topic, "--input", "json", "--key-field", "a", stdin=b'{"value": {"a": 7}}').code == 0
+    assert [key for key, _ in pairs(cluster, topic)] == [b"1.50", b"x", b"7"]
+
+
+def test_a_parquet_file_is_checked_to_its_end(cluster, tmp_path):
+    topic, path = cluster.create_topic(), tmp_path / "a.parquet"
+    pq.write_table(pa.table({"n": [0.5] * 20_000 + [float("nan")]}), path)
+    assert f"row 20001 of {path} cannot be sent" in produce(cluster, topic, "-f", str(path)).err
+    path.write_bytes(path.read_bytes()[:-9])
+    assert "cannot be read as Parquet" in produce(cluster, topic, "-f", str(path)).err
+    assert pairs(cluster, topic) == []
+
+
+@pytest.mark.parametrize("options", [[], ["--values", "bytes"]])
+def test_parquet_restores_the_records(cluster, tmp_path, options):
+    source, target, path = cluster.create_topic(), cluster.create_topic(), tmp_path / "a.parquet"
+    first = {"key": {"base64": "/w=="}, "value": '{"n":9007199254740993}', "headers": [{"key": "h", "value": "1"}]}
+    assert produce_json(cluster, source, [first, {"key": "k", "value": None}]).code == 0
+    assert to_file(cluster, source, path, *options).out == f"Wrote 2 records to {path}.\n"
+    assert produce(cluster, target, "-f", str(path)).code == 0
+    assert (stored(cluster, target), list(tmp_path.iterdir())) == (stored(cluster, source), [path])
+
+
+def test_a_schema_gives_the_types_in_both_directions(cluster, tmp_path):
+    topic, folder = cluster.create_topic(), tmp_path / "schemas"
+    price = {"type": "bytes", "logicalType": "decimal", "precision": 6, "scale": 2}
+    types = {"zip": "string", "price": price, "at": {"type": "long", "logicalType": "local-timestamp-millis"}}
+    folder.mkdir()
+    fields = [{"name": name, "type": kind} for name, kind in types.items()]
+    (folder / "1.avsc").write_text(json.dumps({"type": "record", "name": "R", "fields": fields}))
+    (folder / "subjects.json").write_text(json.dumps({f"{topic}-value": [1]}))
+    registry, path = ("--schema-registry", str(folder)), tmp_path / "a.parquet"
+    rows = b"zip,price,at\n10115,19.90,2026-01-02T03:04:05\n10117,100.00,2026-01-02T03:04:06\n"
+    done = produce(cluster, topic, "--input", "csv", "--value-schema", "topic", *registry, stdin=rows)
+    assert (done.code, to_file(cluster, topic, path, *registry).code) == (0, 0), done
+    largest = duckdb.read_parquet(str(path)).aggregate('max(zip), max(price), max("at")').fetchall()
+    assert largest == [("10117", Decimal("100.00"), datetime(2026, 1, 2, 3, 4, 6))]
+    assert produce(cluster, topic, "-f", str(path), "--value-schema", "topic", *registry).code == 0
+    assert pairs(cluster, topic)[2:] == pairs(cluster, topic)[:2]
+
+
+def test_a_late_field_gets_its_column_and_the_selection_applies(cluster, tmp_path):
+    topic, path = (
+        filled(cluster, *[{"n": 1, "pad": "x" * 2000}] * 1000, {"n": 2.5, "late": True}),
+        tmp_path / "a.parquet",
+    )
+    assert to_file(cluster, topic, path).code == 0
+    assert pq.read_table(path, columns=["n", "late"])[-2:].to_pydict() == {"n": [1, 2.5], "late": [None, True]}
+    for options, offsets in ((["--filter", "n > 1"], [1000]), (["--max", "2"], [0, 1]), (["--filter", "n > 9"], [])):
+        assert to_file(cluster, topic, path, *options).code == 0
+        assert pq.read_table(path)["_kafka_offset"].to_pylist() == offsets
+
+
+def test_a_group_commits_only_a_whole_file_and_overwrites_none(cluster, tmp_path, monkeypatch):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    topic, group, path = filled(cluster, {"n": 1}, "no JSON"), ("-g", wire.fresh_name()), tmp_path / "a.parquet"
+    done = to_file(cluster, topic, path, *group)
+    assert (done.code, "offset 1: the value is not JSON" in done.err) == (1, True), done
+    with monkeypatch.context() as patch:
+        patch.setattr(export, "full_sync", interrupt)
+        assert to_file(cluster, topic, path, *group, "--values", "text").code == 130
+    assert list(tmp_path.iterdir()) == []
+    assert "offset 1 is skipped" in to_file(cluster, topic, path, *group, "--on-decode-error", "skip").err
+    assert "exists" in to_file(cluster, topic, path, *group).err
+    assert pq.read_table(path)["n"].to_pylist() == [1]
+    assert to_file(cluster, topic, tmp_path / "b.csv", *group).out.startswith("Wrote 0 records")
+
+
+def test_text_stays_text_in_a_spreadsheet(cluster, tmp_path):
+    def written():
+        with path.open(encoding="utf-8-sig", newline="") as file:
+            return [row[7:] for row in csv.reader(file)]
+
+    topic, path = filled(cluster, {"=a": "=1+1", "n": -5, "l": ["x"]}, {"=a": " @é\n"}), tmp_path / "a.csv"
+    assert "3 cells got an apostrophe" in to_file(cluster, topic, path).err
+    assert written() == [["'=a", "n", "l"], ["'=1+1", "-5", '["x"]'], ["' @é\n", "", ""]]
+    target = cluster.create_topic()
+    assert produce(cluster, target, "-f", str(path), "--input", "csv").code == 0
+    assert json.loads(pairs(cluster, target)[0][1]) == {"'=a": "'=1+1", "n": -5, "l": '["x"]'}
+    assert to_file(cluster, topic, path, "--keep-formulas").err == ""
+    assert written()[1][0] == "=1+1"
