@@ -19,6 +19,7 @@ from odradek.client.fetcher import Fetcher, FetchSettings
 from odradek.client.java_hash import partition_of_key
 from odradek.client.offsets import EARLIEST, LATEST, find_offsets
 from odradek.log.errors import LogError
+from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
@@ -39,7 +40,7 @@ _TIMEOUT_MS = 3_000
 _MANY = 0.25
 """A share of misplaced keys. Another hash misplaces at least half of them, and a few may have been placed by hand."""
 
-ReadKeys = Callable[[Fetched, Batch], Iterable[bytes | None]]
+ReadKeys = Callable[[Batch], Iterable[bytes | None]]
 
 
 class Finding(StrEnum):
@@ -76,8 +77,9 @@ def split_warning(topic: str, than: str) -> str:
     )
 
 
-def _keys(found: Fetched, batch: Batch) -> Iterator[bytes | None]:
-    return (each.key for each in found.records(batch))
+def _keys(batch: Batch) -> Iterator[bytes | None]:
+    batch.ensure_valid()
+    return (each.key for each in iter_records(batch))
 
 
 class KeySample(NamedTuple):
@@ -108,8 +110,10 @@ class KeySample(NamedTuple):
 
     def _add(self, found: Fetched, read_keys: ReadKeys) -> int:
         """Add the keys of a response, and return its size."""
-        keys, number = (key for batch in found.batches for key in read_keys(found, batch)), found.partition.partition
-        for key in filter(None, islice(keys, found.end - found.first)):  # librdkafka places an empty key at random
+        # The first records of a large batch are as recent as its last, and are reached much sooner.
+        keys = (key for batch in found.batches for key in islice(read_keys(batch), found.end - found.first))
+        number = found.partition.partition
+        for key in filter(None, keys):  # librdkafka places an empty key at random
             wrong = [name for name, place in PARTITIONERS.items() if place(key, self.partitions) != number]
             self.places[crc32(key), number] = wrong
         return sum(batch.size_in_bytes for batch in found.batches)

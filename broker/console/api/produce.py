@@ -142,9 +142,9 @@ class RecordProducer:
         return led[self._chance.randrange(len(led))]
 
 
-def _keys(found: batches.Fetched, batch: batches.Batch) -> Iterator[bytes | None]:
+def _keys(batch: batches.Batch) -> Iterator[bytes | None]:
     """The keys of a batch, read within the console's limits of memory."""
-    return (None if isinstance(each, Unreadable) else each.key for each in entries_from(batch, found.first))
+    return (None if isinstance(each, Unreadable) else each.key for each in entries_from(batch, 0))
 
 
 def _partition_of(key: bytes, finding: Finding, count: int) -> int:
