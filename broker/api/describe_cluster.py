@@ -59,11 +59,12 @@ def handle(call: Call[DescribeClusterRequest]) -> DescribeClusterResponse:
 
 def _clients(call: Call[DescribeClusterRequest], wanted: ClientsWanted) -> ClientList:
     require_cluster(call, Operation.DESCRIBE)
-    broker, ids = call.broker, call.broker.metadata_cache.snapshot.brokers
+    broker, snapshot = call.broker, call.broker.metadata_cache.snapshot
+    assigned = {each for topic in snapshot.topics.values() for state in topic.values() for each in state.replicas}
 
     def is_of_client(client: Client) -> bool:
         connection = ConnectionInfo("", client.listener, principal=client.principal, client_host=client.address)
-        return not is_broker(broker.config, broker.authorizer, connection, client.client_id, ids)
+        return not is_broker(broker.config, broker.authorizer, connection, client.client_id, client.is_control)
 
     return ClientList(
         clients=[
@@ -77,7 +78,8 @@ def _clients(call: Call[DescribeClusterRequest], wanted: ClientsWanted) -> Clien
             )
             for client, usage in broker.traffic.usages().items()
             if wanted.with_brokers or is_of_client(client)
-        ]
+        ],
+        offline=sorted(assigned - snapshot.brokers.keys()),
     )
 
 

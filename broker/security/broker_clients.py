@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 from odradek.broker.security.authorization import CLUSTER_NAME, Authorizer, Operation, ResourceType
@@ -19,14 +18,14 @@ BROKER_CLIENT_IDS: Final = re.compile(
 
 
 def is_broker(
-    config: KafkaConfig, authorizer: Authorizer, connection: ConnectionInfo, client_id: str, brokers: Iterable[int] = ()
+    config: KafkaConfig, authorizer: Authorizer, connection: ConnectionInfo, client_id: str, is_control: bool = False
 ) -> bool:
     """Whether it has a broker's client id, listener and permission. Any client can choose the first.
 
-    `brokers` are the live ones, each of which sends a few requests under its bare id.
+    `is_control` marks a connection to or from the controller, whose client id is only a broker's number.
     """
     return (
-        (BROKER_CLIENT_IDS.fullmatch(client_id) is not None or client_id in map(str, brokers))
+        (is_control or BROKER_CLIENT_IDS.fullmatch(client_id) is not None)
         and connection.listener_name in (config.inter_broker_listener_name, config.control_plane_listener_name)
         and authorizer.authorize(
             connection, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME, explicit=False

@@ -38,3 +38,5 @@ class ListedClient(Struct):
 
 class ClientList(Message, flexible=0):
     clients: list[ListedClient] = array(ListedClient)
+    offline: list[int] = array(int32, tag=0)
+    """The brokers that have replicas and are not registered. A user who may describe no topic cannot tell them."""

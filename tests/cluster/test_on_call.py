@@ -16,6 +16,7 @@ from odradek.dev.ports import free_ports
 from odradek.network.client.group_offsets import commit_offsets
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from tests.cluster.test_deleted_credentials import Browser
+from tests.console.steps import stopped
 from tests.contract.test_acls import creation
 from tests.operations.pages import blocks_in, page_text
 from tests.support import wire
@@ -332,6 +333,17 @@ def test_a_silent_broker_is_named_and_the_others_are_listed(cluster):
         cluster.brokers[2].resume()
     assert "User:alice" in done.out
     assert "lacks the clients of broker 2" in done.err
+
+
+def test_an_offline_broker_is_named_even_to_a_user_who_sees_no_topic(cluster):
+    cluster.create_topic(replication_factor=3)
+    grant(cluster, "o'b,r", "describe", CLUSTER_NAME, ResourceType.CLUSTER)
+    with stopped(cluster, 2):
+        with cluster.client() as client:
+            eventually(lambda: 2 not in client.metadata([]).brokers, timeout_s=20)
+        done = odradek(cluster, "clients", "list", user="o'b,r", code=1)
+    assert "User:alice" in done.out
+    assert "lacks the clients of broker 2: it is offline" in done.err
 
 
 def test_the_age_in_a_partition_without_a_leader_is_unknown(make_cluster):

@@ -46,6 +46,7 @@ class ConnectionState(Generic[R]):
     __slots__ = (
         "address",
         "ahead",
+        "apis",
         "authenticator",
         "body",
         "buffers_input",
@@ -91,6 +92,7 @@ class ConnectionState(Generic[R]):
         self.body: memoryview | None = None
         self.pooled = 0  # what the frame that it has begun occupies in the memory pool
         self.filled = 0
+        self.apis = 0  # the keys of all its requests, as a bit field
         self.last_header: KnownHeader | None = None
         # Output.
         self.outbox = Outbox()

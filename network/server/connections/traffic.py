@@ -11,6 +11,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from odradek.network.protocol.api import ApiKey
+
 if TYPE_CHECKING:
     from odradek.network.server.connections.state import ConnectionState
     from odradek.timer.clock import Clock
@@ -22,6 +24,15 @@ MAX_CLOSED: Final = 2_000
 """Rows for closed connections. Beyond that, the smallest are summed by user and address, by user, and then all."""
 MAX_NAME: Final = 255
 OTHERS: Final = "(others)"
+_CONTROL_APIS: Final = sum(
+    1 << key
+    for key in (
+        *(ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE),
+        *(ApiKey.LEADER_AND_ISR, ApiKey.STOP_REPLICA, ApiKey.UPDATE_METADATA),
+        *(ApiKey.ALTER_PARTITION, ApiKey.ALLOCATE_PRODUCER_IDS, ApiKey.CONTROLLED_SHUTDOWN, ApiKey.CREATE_TOPICS),
+    )
+)
+"""What brokers and their controller send each other, with the broker's id as the client id."""
 
 
 class Client(NamedTuple):
@@ -33,6 +44,8 @@ class Client(NamedTuple):
     client_id: str = OTHERS
     software: str = ""
     version: str = ""
+    is_control: bool = False
+    """Whether the client id is a number, and all requests were of the kinds in `_CONTROL_APIS`."""
 
 
 class Usage(NamedTuple):
@@ -118,15 +131,17 @@ class Traffic:
             if len(self._closed) > MAX_CLOSED * 3 // 4:
                 sizes = Counter({client: sum(_total(history, slot)[1:]) for client, history in self._closed.items()})
                 for client, _ in sizes.most_common()[MAX_CLOSED // 2 :]:
-                    self._add(Client(*client[:kept_fields]), slot, self._closed.pop(client))
+                    kept: tuple[Any, ...] = client[:kept_fields]
+                    self._add(Client(*kept), slot, self._closed.pop(client))
 
 
 def _client_of(connection: ConnectionState[Any]) -> Client:
     info = connection.info
     chosen = connection.client_id or "", info.software_name, info.software_version
-    return Client(
-        info.principal[:MAX_NAME], info.client_host, info.listener_name, *(each[:MAX_NAME] for each in chosen)
-    )
+    client_id, software, version = (each[:MAX_NAME] for each in chosen)
+    is_control = client_id.isdigit() and not connection.apis & ~_CONTROL_APIS
+    principal = info.principal[:MAX_NAME]
+    return Client(principal, info.client_host, info.listener_name, client_id, software, version, is_control)
 
 
 def _uncollected(connection: ConnectionState[Any], meter: _Meter) -> tuple[int, int]:

@@ -57,6 +57,7 @@ def request_in(frame: bytes | memoryview, connection: ServerConnection, responde
     if known is None or frame[:4] != known.start or frame[8 : known.body_offset] != known.tail:
         known = _decode_header(frame)
         connection.client_id = known.client_id
+        connection.apis |= 1 << known.api_key
         connection.last_header = known if 0 < len(known.tail) < _KNOWN_HEADER_BYTES else None
     header = RequestHeader(known.api_key, known.api_version, _INT(frame, 4)[0], known.client_id, known.unknown_tags)
     return Request(header, known.spec, frame, known.body_offset, connection.info, responder, connection, now_ns)

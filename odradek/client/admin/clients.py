@@ -41,7 +41,8 @@ def list_clients(
     request = DescribeClusterRequest(unknown_tags=tags_of(ClientsWanted(with_brokers=with_brokers), CLIENTS_TAG))
     sums: dict[tuple[str, ...], ClientSum] = {}
     missing = {}
-    for broker in sorted(client.metadata([]).brokers):
+    live = client.metadata([]).brokers
+    for broker in sorted(live):
         try:
             response = client.call_broker(broker, request, timeout_ms)
         except AuthenticationFailed:
@@ -55,6 +56,7 @@ def list_clients(
             missing[broker] = ErrorCode.of(response.error_code).name if response.error_code else NEEDS_ODRADEK
         else:
             _add(sums, broker, listed.clients, by_user)
+            missing |= {each: "it is offline" for each in listed.offline if each not in live}
     return sorted(sums.values(), key=lambda each: (-each.bytes_in - each.bytes_out, each.names)), missing
 
 
