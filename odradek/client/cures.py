@@ -35,7 +35,8 @@ CURES = {
     ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC: "stop the members that consume the topic first",
     ErrorCode.NOT_ENOUGH_REPLICAS: _REPLICAS,
     ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND: _REPLICAS,
-    ErrorCode.MESSAGE_TOO_LARGE: "send smaller records, or raise max.message.bytes of the topic",
+    ErrorCode.MESSAGE_TOO_LARGE: "send smaller records, compress them (`odradek produce --compression zstd`), or raise "
+    "max.message.bytes of the topic",
     ErrorCode.RECORD_LIST_TOO_LARGE: "send smaller batches, or raise segment.bytes of the topic",
     ErrorCode.OFFSET_OUT_OF_RANGE: "`odradek get-offsets` shows the end offsets, or with --time earliest the start",
     ErrorCode.BROKER_NOT_AVAILABLE: "`odradek brokers list` shows the brokers",

@@ -20,7 +20,7 @@ from odradek.network.inputs.json_text import parse_json
 AUTO, TEXT, JSON_TEXT, HEX, MESSAGE_PACK, AVRO = "auto", "text", "json", "hex", "msgpack", "avro"
 FORMATS = (AUTO, TEXT, JSON_TEXT, HEX, MESSAGE_PACK, AVRO)
 _BYTES_A_LINE = 16
-_HEX_BYTES = re.compile(r"[0-9a-f]{2}(?: [0-9a-f]{2})*")
+_HEX_BYTES = re.compile(r"[0-9a-f]{2}(?:\s+[0-9a-f]{2})*", re.IGNORECASE | re.ASCII)
 _CONTROLS = frozenset(map(chr, range(32))) - set("\t\n\r")
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -34,8 +34,10 @@ class RecordFilter:
     in_key: tuple[str, ...] = ()
     in_value: tuple[str, ...] = ()
     in_headers: tuple[str, ...] = ()
-    """Each is in a name or a value of a header. `name=text` asks for a header of that name."""
+    """Each is in a name or a value of a header. `name=text` or `name = text` asks for a header of that name."""
     fields: tuple[JsonFilter, ...] = ()
+    header_contains: Callable[[bytes, str], bool] = lambda data, text: text in data.decode("utf-8", "replace")
+    """Whether a search for the text finds a header's value."""
 
     def __bool__(self) -> bool:
         return bool(self.in_key or self.in_value or self.in_headers or self.fields)
@@ -57,14 +59,14 @@ class RecordFilter:
 
     def matches_headers(self, headers: Sequence[Header]) -> bool:
         """Whether these headers pass the filters for headers."""
-        return all(any(_is_in_header(wanted, *each) for each in headers) for wanted in self.in_headers)
+        return all(any(self._is_in_header(wanted, *each) for each in headers) for wanted in self.in_headers)
+
+    def _is_in_header(self, wanted: str, header: str, data: bytes | None) -> bool:
+        name, equals, text = wanted.partition("=")
+        if equals and header in (name, name.strip()) and self.header_contains(data or b"", text.strip()):
+            return True
+        return wanted in header or self.header_contains(data or b"", wanted)
 
 
 def _has_all(data: bytes | None, texts: Sequence[str], reader: Searchable, headers: Sequence[Header]) -> bool:
     return all(data is not None and reader.with_headers(headers).contains(data, text) for text in texts)
-
-
-def _is_in_header(wanted: str, header: str, data: bytes | None) -> bool:
-    name, equals, text = wanted.partition("=")
-    content = (data or b"").decode("utf-8", "replace")
-    return (bool(equals) and header == name and text in content) or wanted in header or wanted in content
