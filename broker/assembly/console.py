@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 from odradek.broker.config.keys.definition import ConfigError
 from odradek.broker.console.access import Doorkeeper
 from odradek.broker.console.api import acls, brokers, clients, consumers, groups, quotas, topics, transactions
+from odradek.broker.console.api.ages import RememberedAges
 from odradek.broker.console.api.changes import CHANGES
 from odradek.broker.console.api.once import Once
 from odradek.broker.console.api.originals import Originals
@@ -43,7 +45,6 @@ READERS: dict[str, Reader] = {
     "sizes": topics.sizes,
     "record-counts": topics.record_counts,
     "groups": groups.groups,
-    "group": groups.group,
     "lags": groups.lags,
     "transactions": transactions.transactions,
     "transaction": transactions.transaction,
@@ -104,7 +105,7 @@ def make_console(parts: Parts) -> Console:
     budget = Budget()
     producer = RecordProducer(context.clock, context.chance, budget, registry)
     originals = Originals(context.clock, budget, producer)
-    browser = RecordBrowser(context.clock, schemas, budget, registry.refusals if registry and has_authorizer else None)
+    browser = RecordBrowser(context.clock, schemas, budget, registry.owners if registry else None)
     posts: dict[str, Reader] = {"records": browser.browse, "export-records": originals.export}
     if writes:
         changes = {**CHANGES, "produce-record": producer.produce, "resend-record": originals.resend}
@@ -118,7 +119,7 @@ def make_console(parts: Parts) -> Console:
         context.clock,
         context.chance,
         facts,
-        READERS,
+        READERS | {"group": partial(groups.group, RememberedAges())},
         posts,
     )
     context.revocations.listeners.append(console.revoke)

@@ -38,8 +38,8 @@ def write_records(cluster: Cluster, registry: SchemaRegistryClient) -> None:
         key = keys(f"order-{number}", SerializationContext("orders", MessageField.KEY))
         value = values({"id": number, "who": "alice"}, SerializationContext("orders", MessageField.VALUE))
         producer.produce("orders", key=key, value=value)
-    protobuf = registry.register_schema("clicks-value", Schema(PROTO, "PROTOBUF"))
-    json_schema = registry.register_schema("notes-value", Schema('{"type": "object"}', "JSON"))
+    protobuf = registry.register_schema("mixed-value", Schema(PROTO, "PROTOBUF"))
+    json_schema = registry.register_schema("mixed-Note", Schema('{"type": "object"}', "JSON"))
     for data in (
         framed(protobuf, b"\0\n\5/home"),
         framed(json_schema, json.dumps({"note": HARM}).encode()),
@@ -47,9 +47,12 @@ def write_records(cluster: Cluster, registry: SchemaRegistryClient) -> None:
         framed(999, b"?"),
     ):
         producer.produce("mixed", key=(7).to_bytes(8), value=data)
-    wide = registry.register_schema("wide-value", Schema('syntax = "proto3"; message W { sint64 id = 1; }', "PROTOBUF"))
+    wide = registry.register_schema(
+        "numbers-example.W", Schema('syntax = "proto3"; message W { sint64 id = 1; }', "PROTOBUF")
+    )
+    registry.register_schema("numbers-Note", Schema('{"type": "object"}', "JSON"))
     for data in (
-        values({"id": BIG, "who": "a"}, SerializationContext("orders", MessageField.VALUE)),
+        values({"id": BIG, "who": "a"}, SerializationContext("numbers", MessageField.VALUE)),
         framed(wide, b"\0\x08" + encode_varlong(BIG)),
         framed(json_schema, EXACT_JSON.encode()),
     ):
@@ -124,6 +127,21 @@ def check_keys_that_are_times(visit: Visit, cluster: Cluster) -> None:
 
 def test_keys_with_an_id_that_the_registry_lacks_are_plain_bytes(visit: Visit, cluster: Cluster) -> None:
     check_keys_that_are_times(visit, cluster)
+
+
+def test_only_a_schema_of_the_topics_keys_decodes_its_keys_unasked(visit: Visit, cluster: Cluster) -> None:
+    keys = [(17_064_280 + number).to_bytes(8) for number in range(3)]  # the string "aX" of schema 1, and so on
+    topic = topic_with(cluster, [framed(1, b"\x02v")] * 3, keys=keys)
+    with SchemaRegistryClient({"url": cluster.brokers[0].settings["odradek.console.schema.registry.url"]}) as registry:
+        assert registry.register_schema(f"{topic}-eu-value", Schema('"string"', "AVRO")) == 1
+        page = visit.open(f"/records?topic={topic}&start=first")
+        expect(page.locator(".note")).to_contain_text("their schema is not of this topic; to use it, choose Schema")
+        assert registry.register_schema(f"{topic}-value", Schema('"string"', "AVRO")) == 1
+    found = decoded(visit, f"/records?topic={topic}&start=first", '"v"')
+    assert [(row[3][:23], row[4]) for row in found] == [(each.hex(" "), '"v"') for each in keys]
+    expect(page.locator(".note")).to_have_count(0)
+    assert [row[2] for row in shown(visit.open(f"/records?topic={topic}&key=01 04 61 59"))] == ["1"]
+    assert shown(visit.open(f"/records?topic={topic}&start=first&keys=registry"))[0][3] == '"aX"'
 
 
 def test_decoded_numbers_keep_their_digits_and_are_filtered_by_them(visit: Visit) -> None:

@@ -235,13 +235,18 @@ def test_records_are_decoded_only_with_schemas_that_the_user_may_describe(alice,
         assert post(alice, "produce-record", topic="mixed", value="\2", headers=headers).ok
 
     def texts(visit, query=""):
-        return [row[4] for row in shown(visit.open(f"/records?topic=mixed&start=first{query}"))]
+        return [row[4] for row in shown(visit.open(f"/records?topic=mixed&start=first&values=registry{query}"))]
 
     assert [("classified" in each, "cents" in each) for each in texts(alice)] == 2 * [
         (False, False), (False, False), (False, True),
     ]  # fmt: skip
     expect(alice.page.locator(".note")).to_contain_text("not authorized to describe a subject that has schema")
-    assert post(alice, "records", topic="mixed", start="first", text="classified").json()["records"] == []
+    assert (
+        post(alice, "records", topic="mixed", start="first", value_format="registry", text="classified").json()[
+            "records"
+        ]
+        == []
+    )
     with Visit.of(browser, console_of(cluster)) as admin:
         assert len(texts(enter(admin, *ADMIN), "&text=classified")) == 4
 

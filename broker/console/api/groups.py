@@ -9,11 +9,12 @@ from http import HTTPStatus
 from typing import Any
 
 from odradek.broker.console.access import Problem
+from odradek.broker.console.api.ages import RememberedAges
 from odradek.broker.console.api.transactions import lasting
 from odradek.broker.console.question import Question
 from odradek.broker.console.reading import BROKER_TIMEOUT_MS, offsets
 from odradek.client.errors import CommandError
-from odradek.client.groups.ages import Ages, unread_ranges
+from odradek.client.groups.ages import unread_ranges
 from odradek.client.groups.bookkeeping import is_bookkeeping
 from odradek.client.groups.lag import deleted_unread, partitions_of, topics_read, unread
 from odradek.client.groups.listing import ErrorResponse, list_groups
@@ -33,7 +34,6 @@ from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFail
 LAGS_AT_ONCE = 40
 _ASSIGNED_AT_MOST = 2_000
 _ASSIGNED_TO_MEMBER = 100
-_AGES_MS, _AGES_BYTES = 1_000, 8 << 20
 
 
 def groups(client: ClusterClient, _question: Question) -> Any:
@@ -91,10 +91,11 @@ def lacks_a_lag(progress: GroupProgress) -> bool:
     return any(each.lag is None for each in progress.values())
 
 
-def group(client: ClusterClient, question: Question) -> Any:
+def group(remembered: RememberedAges, client: ClusterClient, question: Question) -> Any:
     """One group: members, and each partition with its offset, end, lag and reader.
 
-    `ages` has the age of each one's oldest unread record, and the number of offsets that were deleted unread.
+    `ages` has the age of each one's oldest unread record, whether that is only an upper bound, and the number of
+    offsets that were deleted unread.
     """
     name = question.text("id")
     try:
@@ -121,7 +122,7 @@ def group(client: ClusterClient, question: Question) -> Any:
     else:
         rows = [[*tp, committed.get(tp), extent.ends.get(tp), owners.get(tp), behind.get(tp)] for tp in shown]
         waiting = unread_ranges({tp: positions.get(tp) for tp in behind}, extent.firsts, extent.ends)
-    ages = Ages(client, _AGES_MS, _AGES_BYTES).of({tp: waiting[tp] for tp in shown if tp in waiting})
+    ages = remembered.of_group(client, name).of(client, {tp: waiting[tp] for tp in shown if tp in waiting})
     return {
         "id": name,
         "type": found.group_type,
@@ -140,7 +141,9 @@ def group(client: ClusterClient, question: Question) -> Any:
             for member in sorted(found.members, key=lambda member: member.member_id)
         ],
         "offsets": rows,
-        "ages": [[ages.get(tp), deleted_unread(positions.get(tp), extent.firsts.get(tp))] for tp in shown],
+        "ages": [
+            [*ages.get(tp, (None, False)), deleted_unread(positions.get(tp), extent.firsts.get(tp))] for tp in shown
+        ],
         "transactions": _blocking(client, found, everything),
         "left_out": max(0, len(everything) - _ASSIGNED_AT_MOST),
     }

@@ -29,6 +29,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.uuids import ZERO_UUID
 
 if TYPE_CHECKING:
+    from odradek.broker.console.schemas.reasons import Owners
     from odradek.broker.console.schemas.worker import SchemaWorker
     from odradek.network.client.cluster_client import ClusterClient
     from odradek.network.client.cluster_metadata import ClusterMetadata, TopicMetadata
@@ -95,11 +96,11 @@ class RecordBrowser:
         clock: Clock,
         schemas: SchemaWorker | None = None,
         budget: Budget | None = None,
-        schema_refusals: Callable[[ClusterClient, Sequence[bytes]], list[str | None]] | None = None,
+        schema_owners: Callable[[ClusterClient, Sequence[bytes]], list[Owners]] | None = None,
     ) -> None:
         self._clock = clock
         self._schemas = schemas
-        self._schema_refusals = schema_refusals
+        self._schema_owners = schema_owners
         self._budget = budget or Budget()
 
     def browse(self, client: ClusterClient, question: Question) -> Any:
@@ -109,8 +110,8 @@ class RecordBrowser:
         """
         partition = question.number("partition", -1, low=-1, high=2**31 - 1)
         isolation = question.number("committed", 0, high=1)
-        refusals = None if self._schema_refusals is None else partial(self._schema_refusals, client)
-        lookups = None if self._schemas is None else RegistryLookups(self._schemas, refusals)
+        owners = None if self._schema_owners is None else partial(self._schema_owners, client)
+        lookups = None if self._schemas is None else RegistryLookups(self._schemas, owners, question.text("topic"))
         wish = _wish(question, question.number("limit", 50, low=1, high=MAX_RECORDS), lookups)
         seen, topic = visible_topic(client, question.text("topic"))
         numbers = sorted(number for number in topic.partitions if partition in (-1, number))
@@ -273,7 +274,8 @@ def _wish(question: Question, limit: int, lookups: RegistryLookups | None) -> _W
     in_key, in_value, in_headers = ((text,) if (text := question.text(name, "")) else () for name in _TEXT_FILTERS)
     condition = question.text("field", "").strip()
     try:
-        wanted = RecordFilter(in_key, in_value, in_headers, (JsonFilter(condition),) if condition else ())
+        fields = (JsonFilter(condition),) if condition else ()
+        wanted = RecordFilter(in_key, in_value, in_headers, fields, Decoder(AUTO).contains)
     except ValueError as error:
         raise refused(str(error)) from None
     return _Wish(limit, key, value, wanted, WHOLE_BYTES if limit == 1 else SHOWN_BYTES, lookups)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.access import SAFE_HEADERS, Problem
 from odradek.broker.console.question import Question, refused
-from odradek.broker.console.schemas.reasons import UnknownSchema
+from odradek.broker.console.schemas.reasons import Owners, UnknownSchema
 from odradek.broker.console.schemas.worker import DEADLINE_MS
 from odradek.broker.monitoring.http.messages import JSON, HttpRequest, HttpResponse
 from odradek.client.admin.permissions import DESCRIBE, authorized_operations
@@ -56,25 +56,28 @@ class Schemas:
             start = f"The {part} " if problem.code == "record" else f"The {part} cannot be encoded: "
             raise Problem(problem.status, problem.code, start + problem.text) from None
 
-    def refusals(self, client: ClusterClient, frames: Sequence[bytes]) -> list[str | None]:
-        """For each frame, the reason why the user may not decode data with its schema, or None."""
+    def owners(self, client: ClusterClient, frames: Sequence[bytes]) -> list[Owners]:
+        """For each frame, the subjects of its schema, and whether the user may decode data with it."""
         try:
             owners = self._call(client, "owners", frames=[each.hex() for each in frames])
         except Problem as problem:
-            return [problem.text] * len(frames)
+            return [Owners(refusal=problem.text)] * len(frames)
         named = [subject for each in owners if each for subject in (*each["subjects"], *each["references"])]
         allowed = self._allowed(client, named)
 
         def refusal(number: int, found: Any) -> str | None:
             if found is None:
                 return UnknownSchema(f"the registry has no schema {number}")
-            if allowed.isdisjoint(found["subjects"]):
+            if self._has_authorizer and allowed.isdisjoint(found["subjects"]):
                 return f"you are not authorized to describe a subject that has schema {number}"
             if not allowed.issuperset(found["references"]):
                 return f"you are not authorized to describe a subject that schema {number} refers to"
             return None if found["error"] is None else str(found["error"])
 
-        return [refusal(split(frame)[0], found) for frame, found in zip(frames, owners, strict=True)]
+        return [
+            Owners(found and found["subjects"], refusal(split(frame)[0], found))
+            for frame, found in zip(frames, owners, strict=True)
+        ]
 
     async def _handle(self, console: Console, reader: Reader, request: HttpRequest) -> HttpResponse:
         """Answer a request about schemas, one at a time.

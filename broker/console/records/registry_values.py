@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.records.budget import DECODED_BYTES
 from odradek.broker.console.records.values import AUTO, Decoder, as_json
-from odradek.broker.console.schemas.reasons import UnknownSchema
+from odradek.broker.console.schemas.reasons import Owners, UnknownSchema
 from odradek.client.filters.record_filter import NotSearchable
 from odradek.client.filters.shown_json import shows
 from odradek.schemas.framing import NOT_FRAMED, FrameError, is_framed, schema_id
@@ -18,20 +18,23 @@ if TYPE_CHECKING:
     from odradek.schemas.values import Decoded
 
 REGISTRY = "registry"
+_LONG_BYTES = 8
+_FOREIGN = "their schema is not of this topic; to use it, choose Schema registry under Filters and formats"
 
 
 class RegistryLookups:
     """The worker's results for the keys and values of one fetch at a time.
 
-    `refusals` gives, for each frame, the reason why the user may not see its schema, or None.
+    `owners` looks up the schemas of frames. `topic` is the one that has the data.
     """
 
     def __init__(
-        self, worker: SchemaWorker, refusals: Callable[[Sequence[bytes]], list[str | None]] | None = None
+        self, worker: SchemaWorker, owners: Callable[[Sequence[bytes]], list[Owners]] | None = None, topic: str = ""
     ) -> None:
         self._worker = worker
-        self._refusals = refusals
-        self._refused: dict[bytes, str | None] = {}
+        self._look_up = owners or (lambda frames: [Owners()] * len(frames))
+        self._topic = topic
+        self._owners: dict[bytes, Owners] = {}
         self._prepared: dict[bytes, Decoded | str] = {}
         self._unknown: dict[bytes, UnknownSchema] = {}
         """By frame, so that a search asks the registry once for each id."""
@@ -44,21 +47,26 @@ class RegistryLookups:
         unique = list(dict.fromkeys(datas))
         self._prepared = dict(zip(unique, self._decode(unique), strict=True))
 
+    def _owners_of(self, datas: Sequence[bytes]) -> list[Owners]:
+        if frames := sorted(set(map(head, datas)) - self._owners.keys()):
+            self._owners.update(zip(frames, self._look_up(frames), strict=True))
+        return [self._owners[head(data)] for data in datas]
+
     def _decode(self, datas: Sequence[bytes]) -> list[Decoded | str]:
-        if self._refusals is None:
-            return self._worker.decode_many(datas)
-        if frames := sorted(set(map(head, datas)) - self._refused.keys()):
-            self._refused.update(zip(frames, self._refusals(frames), strict=True))
-        reasons = [self._refused[head(data)] for data in datas]
+        reasons = [each.refusal for each in self._owners_of(datas)]
         decoded = iter(self._worker.decode_many([data for data, no in zip(datas, reasons, strict=True) if no is None]))
         return [next(decoded) if reason is None else reason for reason in reasons]
 
-    def result(self, data: bytes, *, is_guess: bool = False) -> Decoded | str | None:
+    def result(self, data: bytes, *, guessed_part: str | None = None) -> Decoded | str | None:
         """The decoded data, or the reason for the failure.
 
-        With `is_guess`, only the data's first bytes suggest a schema, as those of many binary numbers do. The result is
-        then None if the registry does not know the id.
+        With `guessed_part`, which is "key" or "value", only the data's first bytes suggest a schema, as those of many
+        binary numbers do. The result is then None unless that schema is registered for this part of the topic.
         """
+        if guessed_part and self._owners_of([data])[0].is_foreign(self._topic, guessed_part):
+            if len(data) != _LONG_BYTES:  # a number needs no explanation
+                self.failure = self.failure or _FOREIGN
+            return None
         found = self._unknown.get(head(data)) or self._prepared.get(data)
         if found is None:
             if self._last is None or self._last[0] != data:
@@ -66,7 +74,7 @@ class RegistryLookups:
             found = self._last[1]
         if isinstance(found, UnknownSchema):
             self._unknown[head(data)] = found
-            if is_guess:
+            if guessed_part:
                 return None
         if isinstance(found, str) and self.failure is None:
             self.failure = found
@@ -144,7 +152,7 @@ class RegistryDecoder(Decoder):
         except FrameError as error:
             return str(error)
         if self.needs_schema(data):
-            return self._lookups.result(whole, is_guess=not self._is_explicit)
+            return self._lookups.result(whole, guessed_part=None if self._is_explicit else self._record_part)
         return NOT_FRAMED if self._is_explicit else None
 
 

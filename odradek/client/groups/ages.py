@@ -51,6 +51,25 @@ def unread_ranges(
     return {tp: Unread(start, ends[tp]) for tp, start in known.items() if start < ends[tp]}
 
 
+class Reading(NamedTuple):
+    """What the search for a partition's first record from the offset `start` on has found."""
+
+    start: int
+    offset: int
+    """That of the record, or where the search has stopped."""
+    timestamp: int | None = None
+    """None if no record was found, and negative if it has no timestamp or cannot be decoded."""
+    is_stable: bool = True
+    """False in or behind an open transaction, which may yet be aborted."""
+    size: int = 0
+    """The bytes that were fetched."""
+
+    def age(self, unread: Unread, now_ms: int) -> Age:
+        if self.offset >= unread.end:
+            return MARKERS_ONLY
+        return UNKNOWN if self.timestamp is None or self.timestamp < 0 else max(0, now_ms - self.timestamp)
+
+
 class Ages:
     """Reads the oldest unread records. All calls together take about `time_ms` and `size` bytes at most."""
 
@@ -59,18 +78,26 @@ class Ages:
         self._left_ms = time_ms
         self._left_bytes = size
         self._deadline_ms = 0
+        self._known: dict[tuple[TopicPartition, int], Reading] = {}
 
     def of(self, unread: Mapping[TopicPartition, Unread]) -> dict[TopicPartition, Age]:
-        """The age in each partition. The largest lags are read first. Raises OSError and ApiError."""
+        """The age in each partition. A record is fetched once, however many groups wait at its offset."""
+        new = self.read({tp: each for tp, each in unread.items() if (tp, each.start) not in self._known})
+        self._known |= {(tp, each.start): each for tp, each in new.items() if each.timestamp is not None}
+        found = {tp: self._known.get((tp, each.start), new.get(tp)) for tp, each in unread.items()}
+        now_ms = self._client.clock.wall_ms()
+        return {tp: UNKNOWN if each is None else each.age(unread[tp], now_ms) for tp, each in found.items()}
+
+    def read(self, unread: Mapping[TopicPartition, Unread]) -> dict[TopicPartition, Reading]:
+        """Search as many partitions as the limits allow, the largest lags first. Raises OSError and ApiError."""
         clock = self._client.clock
-        found: dict[TopicPartition, Age] = dict.fromkeys(unread, UNKNOWN)
+        found: dict[TopicPartition, Reading] = {}
         self._deadline_ms = clock.monotonic_ms() + self._left_ms
         if unread and self._has_room():
             wanted = sorted(self._readable(unread), key=lambda tp: unread[tp].start - unread[tp].end)
             for at in range(0, len(wanted), _AT_ONCE):
                 # Only a read_committed response names the aborted records, and it ends before an open transaction.
-                held_back = self._read({tp: unread[tp] for tp in wanted[at : at + _AT_ONCE]}, _COMMITTED, found)
-                self._read(held_back, _UNCOMMITTED, found)
+                self._read({tp: unread[tp] for tp in wanted[at : at + _AT_ONCE]}, _COMMITTED, _PARTITION_BYTES, found)
         self._left_ms = self._deadline_ms - clock.monotonic_ms()
         return found
 
@@ -88,42 +115,52 @@ class Ages:
         return [tp for tp in unread if operations[tp.topic] >> READ & 1]
 
     def _read(
-        self, unread: Mapping[TopicPartition, Unread], isolation: int, found: dict[TopicPartition, Age]
-    ) -> dict[TopicPartition, Unread]:
-        """Add ages to `found`. Returns what is left of the partitions in which an open transaction came first."""
+        self, unread: Mapping[TopicPartition, Unread], isolation: int, size: int, found: dict[TopicPartition, Reading]
+    ) -> None:
+        """Add to `found`, with fetches of `size` bytes for each partition."""
+        if not unread:
+            return
         held_back: dict[TopicPartition, Unread] = {}
+        large: dict[TopicPartition, Unread] = {}
 
-        def decode(tp: TopicPartition, data: PartitionData, offset: int, _: int | None) -> tuple[int | None, None]:
-            self._left_bytes -= len(data.records or b"")  # type: ignore[arg-type]  # a client gets no file range
+        def decode(tp: TopicPartition, data: PartitionData, start: int, _: int | None) -> tuple[int | None, None]:
+            received = len(data.records or b"")  # type: ignore[arg-type]  # a client gets no file range
+            self._left_bytes -= received
             if self._client.clock.monotonic_ms() >= self._deadline_ms:
                 return None, None
-            try:
-                timestamp, offset = _first_record(tp, data, Unread(offset, unread[tp].end))
-            except (CommandError, LogError):
+            offset, timestamp = _first_record(tp, data, Unread(start, unread[tp].end))
+            if timestamp is not None or offset > start:
+                before = found.get(tp, Reading(start, start))
+                found[tp] = Reading(before.start, offset, timestamp, isolation == _COMMITTED, before.size + received)
+            if timestamp is not None or offset >= unread[tp].end:
                 return None, None
-            if timestamp is not None:
-                found[tp] = UNKNOWN if timestamp < 0 else max(0, self._client.clock.wall_ms() - timestamp)
-            elif offset >= unread[tp].end:
-                found[tp] = MARKERS_ONLY
-            elif isolation == _COMMITTED and 0 <= data.last_stable_offset <= offset:
+            if isolation == _COMMITTED and 0 <= data.last_stable_offset <= offset:
                 held_back[tp] = Unread(offset, unread[tp].end)
+            elif received and offset == start and size > 1:
+                large[tp] = Unread(offset, unread[tp].end)
             else:
                 return offset, None
             return None, None
 
         clock = self._client.clock
         left_ms = max(1, self._deadline_ms - clock.monotonic_ms())
-        settings = FetchSettings(isolation, _POLL_MS, 1, _PARTITION_BYTES, _RESPONSE_BYTES, timeout_ms=left_ms)
+        settings = FetchSettings(isolation, _POLL_MS, 1, size, _RESPONSE_BYTES, timeout_ms=left_ms)
         with closing(Fetcher[None](self._client, clock, settings, decode, on_error=lambda error: None)) as fetcher:
             fetcher.assign({tp: each.start for tp, each in unread.items()}, {})
             while fetcher.positions and self._has_room():
                 fetcher.out_of_range.clear()  # retention has passed them meanwhile
                 next(fetcher.read(), None)
-        return held_back
+        # Only a response's first batch may exceed the size. With one byte, it has no useless starts of the others.
+        self._read(large, isolation, 1, found)
+        self._read(held_back, _UNCOMMITTED, size, found)
 
 
-def _first_record(tp: TopicPartition, data: PartitionData, unread: Unread) -> tuple[int | None, int]:
-    """The timestamp of the first unread record of a response, if it has one, and the offset after the response."""
-    content = fetched(tp, data, *unread)
-    records = (record for batch in content.batches for record in iter_records(batch, _BATCH_BYTES))
-    return next((each.timestamp for each in records if unread.start <= each.offset < unread.end), None), content.end
+def _first_record(tp: TopicPartition, data: PartitionData, unread: Unread) -> tuple[int, int | None]:
+    """The `Reading.offset` and `Reading.timestamp` that a response gives."""
+    try:
+        content = fetched(tp, data, *unread)
+        records = (record for batch in content.batches for record in iter_records(batch, _BATCH_BYTES))
+        first = next((each for each in records if unread.start <= each.offset < unread.end), None)
+    except (CommandError, LogError):
+        return unread.start, -1
+    return (content.end, None) if first is None else (first.offset, first.timestamp)

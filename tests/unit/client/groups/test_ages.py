@@ -2,6 +2,7 @@
 
 import pytest
 
+from odradek.broker.console.api.ages import GroupAges
 from odradek.client.groups.ages import MARKERS_ONLY, UNKNOWN, Ages, Unread
 from odradek.client.times import rounded_duration_text
 from odradek.dev.ports import free_ports
@@ -10,6 +11,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from tests.support import wire
 from tests.support.cluster import CLOCK
+from tests.support.polling import eventually
 from tests.support.raw_transactions import RawProducer
 from tests.unit.broker.in_process import KAFKA4, in_process_broker
 
@@ -98,8 +100,38 @@ def test_the_limit_of_bytes_spares_the_largest_lags_and_holds_for_later_calls(br
     unread = {TopicPartition("large", number): Unread(0, number + 1) for number in range(6)}
     ages = Ages(client, 20_000, 1_500_000)
     assert list(map(in_hours, ages.of(unread).values())) == [UNKNOWN] * 4 + [2, 2]
-    assert set(ages.of(unread).values()) == {UNKNOWN}
+    assert list(map(in_hours, ages.of(unread).values())) == [UNKNOWN] * 4 + [2, 2]  # these two are remembered
     assert set(map(in_hours, Ages(client, 20_000, 64 << 20).of(unread).values())) == {2}
+
+
+def test_large_batches_cost_no_more_than_their_size(broker, client):
+    broker.create("batches", 20)
+    for partition in range(20):
+        write(broker, "batches", 3, value=bytes(50_000), partition=partition)
+    unread = {TopicPartition("batches", number): Unread(0, 1) for number in range(20)}
+    assert list(map(in_hours, Ages(client, 20_000, 2_500_000).of(unread).values())) == [3] * 20
+
+
+def on_page(page, client, topic, start, end):
+    client.metadata([topic])
+    ((age, is_bound),) = page.of(client, {TopicPartition(topic, 0): Unread(start, end)}).values()
+    return in_hours(age), is_bound
+
+
+def test_a_page_paces_a_group_that_advances_but_not_one_that_was_reset(broker, client, topic):
+    for hours_ago in (9, 5, 1):
+        write(broker, topic, hours_ago, value=bytes(900_000))
+    page = GroupAges()
+    seen = [on_page(page, client, topic, start, 3) for start in (0, 1, 2, 0)]
+    assert seen == [(9, False), (5, False), (5, True), (9, False)]
+
+
+def test_a_page_forgets_a_record_that_is_aborted(client, topic):
+    page, producer = GroupAges(), RawProducer(client)
+    producer.produce(topic, b"x")
+    assert on_page(page, client, topic, 0, 1) == (0, False)
+    producer.finish(False)
+    eventually(lambda: on_page(page, client, topic, 0, 2) == (MARKERS_ONLY, False), timeout_s=20)
 
 
 def test_hundreds_of_partitions_are_all_read(broker, client):

@@ -20,7 +20,7 @@ def test_nothing_is_decoded_while_the_permissions_cannot_be_checked(tmp_path):
         )
         schemas, data = Schemas(absent, has_authorizer=True), framed(1, b"\2")
         assert RegistryLookups(working).result(data).value == 1
-        assert "Connection refused" in RegistryLookups(working, lambda each: schemas.refusals(None, each)).result(data)
+        assert "Connection refused" in RegistryLookups(working, lambda each: schemas.owners(None, each)).result(data)
 
 
 def test_a_broker_imports_only_what_it_needs():
