@@ -7,6 +7,7 @@ import re
 import subprocess
 import sys
 from pathlib import Path
+from urllib.parse import urlencode
 
 import pytest
 from playwright.sync_api import expect
@@ -15,10 +16,13 @@ from odradek.dev.ports import free_ports
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import BatchBuilder
 from odradek.network.protocol.messages import alter_client_quotas as quotas
+from tests.console.steps import topic_with, values_of
 from tests.console.test_records import shown
 from tests.console.test_views import rows, stat
 from tests.support import wire
 from tests.support.cluster import running_cluster
+from tests.support.commands import run
+from tests.support.paths import ROOT
 from tests.support.record_bytes import encode_varlong
 
 BIG = 1234567890123456789
@@ -295,3 +299,35 @@ class TestOriginals:
             button(page, "Send").click()
             expect(page.get_by_text(f"Produced to partition 0 of {copy} at offset {offset}.")).to_be_visible()
         assert tuple(each[1:] for each in self.stored(cluster, copy)) == self.RECORDS
+
+
+def test_headers_and_bytes_are_found_as_they_are_shown(visit, cluster):
+    topic, builder = cluster.create_topic(assignment=[(0,)]), BatchBuilder()
+    builder.append(wire.now_ms(), b"\x01\xa3\x18", b"bytes", [("trace", b"\x00\x01\xa3\x18")])
+    builder.append(wire.now_ms(), None, b"twice", [("dup", b"1"), ("dup", b"2")])
+    builder.append(wire.now_ms(), None, b"other", [("dup", b"1"), ("sum", b"a = 2")])
+    assert wire.produce(cluster.brokers[0], topic, builder.build()).error_code == 0
+    for name, text, value in (
+        ("header", "01 a3 18", "bytes"),
+        ("header", "trace = 01 A3 18", "bytes"),
+        ("key", "01 A3  18", "bytes"),
+        ("header", "dup = 2", "twice"),
+        ("header", "a = 2", "other"),
+    ):
+        page = visit.open(f"/records?{urlencode({'topic': topic, name: text})}")
+        assert [row[4] for row in shown(page)] == [value], text
+    expect(visit.open(f"/records?topic={topic}&header=dup:2").locator(".empty")).to_contain_text("header as name=text")
+
+
+def test_an_export_with_a_large_compressed_record_is_produced_as_the_manual_says(visit, cluster):
+    value = b"compressible " * 250_000
+    file = exported(visit.open(f"/records?topic={topic_with(cluster, [value], codec=Codec.GZIP)}"))
+    copy, page = topic_with(cluster), (ROOT / "docs/monitoring/console.md").read_text()
+    refused = run("produce", copy, "--input", "json", "-f", str(file), "-b", cluster.bootstrap)
+    assert (refused.code, "--compression zstd" in refused.err) == (1, True), refused
+    command = re.search("^odradek (produce .*)", page, re.MULTILINE)[1].split()
+    done = run(
+        *({"orders-copy": copy, "orders.jsonl": str(file)}.get(each, each) for each in command), "-b", cluster.bootstrap
+    )
+    assert done.code == 0, done
+    assert values_of(cluster, copy) == [value]

@@ -144,3 +144,14 @@ def test_the_page_of_a_missing_topic_shows_it_once_it_exists(visit, cluster):
     expect(page.get_by_text("There is no such topic.")).to_be_visible()
     cluster.create_topic("late")
     expect(page.get_by_text("This topic has no records")).to_be_visible()
+
+
+def test_live_from_the_oldest_record_goes_on_until_somebody_reads(visit, cluster):
+    topic = topic_with(cluster, [b"%d" % number for number in range(2300)])
+    page = visit.open(f"/records?topic={topic}&live=1&start=first")
+    expect(page.locator(".tbody").get_by_text("2299", exact=True)).to_be_in_viewport()
+    page.locator(".tbody").evaluate("body => { body.scrollTop = 0; }")
+    write(cluster, topic, [b"new"])
+    expect(page.locator(".said-found")).to_contain_text("Live waits while you read: it is 1 offset behind")
+    button(page, "Go on").click()
+    expect(page.locator(".tbody").get_by_text("new", exact=True)).to_be_in_viewport()

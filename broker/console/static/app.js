@@ -45,9 +45,17 @@ function up() {
   location.hash = item && find(`/${list}`) ? `#/${list}` : "#/";
 }
 
+// A function that gives the focus to the new copy of the menu or tab that has it now, unless the user has moved on.
+function focusKeeper() {
+  const nameOf = (control) => control?.getAttribute("aria-label") ?? control?.textContent;
+  const name = nameOf(frame.main.querySelector("select:focus, .tabs a:focus-visible"));
+  return () => document.activeElement === document.body && [...frame.main.querySelectorAll("select, .tabs a")].find((each) => nameOf(each) === name)?.focus();
+}
+
 // Every change of the address builds the view again. A view's own `setParameters` fires no hashchange.
 async function show() {
   const { path } = current();
+  const refocus = focusKeeper();
   life.end();
   for (const dialog of [...openDialogs(), ...parked?.splice(0) ?? []]) dialog.close();
   life = new Life();
@@ -75,8 +83,11 @@ async function show() {
     if (mine.signal.aborted) return;
     replace(frame.main, page);
     document.title = plain(`${view.args.name ?? view.args.id ?? module.title} · Odradek`);
-    await module.show({ page, main: frame.main, life: mine, args: view.args, facts });
+    const loading = module.show({ page, main: frame.main, life: mine, args: view.args, facts });
+    refocus();
+    await loading;
     if (mine.signal.aborted) return;
+    refocus();
     if (top) frame.main.scrollTop = top;
     document.body.dataset.shown = path;
   } catch (error) {

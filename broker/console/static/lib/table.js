@@ -1,7 +1,9 @@
 // A table of any length: the rows in sight are elements, all others are numbers in an array.
 //
-// columns: { key, label, width, num, phone, wraps, value(row), cell(row), phoneCell(row) }; `phone: false` leaves a column out on a
-// phone, and `sort: false` makes it no button. A `short` table has all its rows in the page's flow, each as high as it needs.
+// columns: { key, label, width, num, phone, merged, wraps, value(row), cell(row), phoneCell(row) }; `sort: false` makes a column no button.
+// A table that lacks room for all columns is compact: its cells have second lines, which replace the `merged` columns, and it
+// leaves out those with `phone: false`, from the right until the rest fits. A phone has none of them.
+// A `short` table has all its rows in the page's flow, each as high as it needs.
 // In the others, all rows grow to the highest that was seen. A cell is a text or a node; one with a name in it always wraps.
 // The order stands in the address, and the history keeps the place.
 
@@ -13,16 +15,31 @@ const SPARE = 6;
 // A column of numbers widens for a text that is longer than this, so that no digit is cut off.
 const SHORT_NUMBER = 9;
 const DIGIT_PX = 8.5;
+const GAP_PX = 16;
+// The room that a column of flexible width needs for each `fr`, up to two.
+const FRACTION_PX = 80;
 const phone = matchMedia("(max-width: 720px)");
 const natural = new Intl.Collator("en", { numeric: true });
 
 const isNumber = (value) => typeof value === "number" || typeof value === "bigint";
 
-function compare(left, right) {
-  if (left === right) return 0;
-  if (left === null || left === undefined) return 1;
-  if (right === null || right === undefined) return -1;
-  return isNumber(left) && isNumber(right) ? (left > right) - (left < right) : natural.compare(left, right);
+// Unknown values come last in both directions.
+function compare(left, right, direction) {
+  if (left === null || right === null) return (left === null) - (right === null);
+  return direction * (isNumber(left) && isNumber(right) ? (left > right) - (left < right) : natural.compare(left, right));
+}
+
+const pixelsOf = (width) => Number(/(\d+)px/.exec(width)?.[1] ?? 0);
+const leastWidth = ({ width = "1fr" }) => pixelsOf(width) || FRACTION_PX * Math.min(2, /([\d.]+)fr/.exec(width)[1]);
+const isOptional = (column) => column.phone === false;
+
+// The columns for a table of this width, which is 0 outside the document.
+function fitting(all, room) {
+  const fits = (columns) => !phone.matches && (!room || columns.reduce((sum, column) => sum + leastWidth(column) + GAP_PX, GAP_PX) <= room);
+  if (fits(all)) return all;
+  const columns = all.filter((column) => !column.merged);
+  while (!fits(columns) && columns.some(isOptional)) columns.splice(columns.findLastIndex(isOptional), 1);
+  return columns;
 }
 
 export class Table {
@@ -80,8 +97,10 @@ export class Table {
 
   columnsChanged() {
     this.element.style.removeProperty("--row");
-    const small = phone.matches || this.narrow;
-    this.columns = this.options.columns.filter((column) => !(small && column.phone === false));
+    this.columns = fitting(this.options.columns, this.element.clientWidth);
+    this.isCompact = this.columns !== this.options.columns;
+    this.element.classList.toggle("compact", this.isCompact);
+    const small = this.isCompact && !this.columns.some(isOptional);
     this.widths = this.columns.map((column) => (small && column.phoneWidth) || column.width || "minmax(0, 1fr)");
     this.setWidths();
     this.shown.clear();
@@ -94,18 +113,11 @@ export class Table {
   setWidths() {
     const needed = this.columns.map((column, place) => {
       const pixels = Math.ceil((this.lengths.get(column) ?? 0) * DIGIT_PX);
-      return pixels > Number(/(\d+)px/.exec(this.widths[place])?.[1] ?? 0) ? `${pixels}px` : null;
+      return pixels > pixelsOf(this.widths[place]) ? `${pixels}px` : null;
     });
     // The other columns of fixed width give up the space.
     const widths = this.widths.map((width, place) => needed[place] ?? (needed.some(Boolean) ? width.replace(/^\d+px$/, "minmax(0, $&)") : width));
     this.element.style.setProperty("--columns", widths.join(" "));
-  }
-
-  // As on a phone, for as long as something stands beside the table.
-  setNarrow(on) {
-    if (Boolean(this.narrow) === on) return;
-    this.narrow = on;
-    this.columnsChanged();
   }
 
   drawHead() {
@@ -144,7 +156,7 @@ export class Table {
       const column = this.options.columns.find((each) => each.key === this.order.replace(/^-/, ""));
       if (column) {
         const value = column.value ?? ((row) => row[column.key]);
-        this.rows = [...rows].sort((a, b) => (down ? compare(value(b), value(a)) : compare(value(a), value(b))));
+        this.rows = [...rows].sort((a, b) => compare(value(a) ?? null, value(b) ?? null, down ? -1 : 1));
       }
     }
     if (before !== null) this.here = this.rows.findIndex((row) => key(row) === before);
@@ -189,6 +201,7 @@ export class Table {
   }
 
   draw(anew) {
+    if (fitting(this.options.columns, this.element.clientWidth).length !== this.columns.length) this.columnsChanged();
     const height = parseFloat(getComputedStyle(this.element).getPropertyValue("--row")) || 38;
     const all = this.options.short;
     const top = this.body.scrollTop / this.height;
@@ -234,7 +247,7 @@ export class Table {
     const row = this.rows[index];
     this.columns.forEach((column, place) => {
       const cell = element.children[place];
-      const make = (phone.matches && column.phoneCell) || column.cell;
+      const make = (this.isCompact && column.phoneCell) || column.cell;
       const content = make ? make(row) : row[column.key];
       update(cell, content instanceof Node ? content : String(content ?? ""));
       if (column.num && cell.textContent.length > (this.lengths.get(column) ?? SHORT_NUMBER) && /^[\d,]{10}/.test(cell.textContent)) {

@@ -16,7 +16,7 @@ export const button = (label, onclick, kind) => h("button", { type: "button", cl
 
 export const tag = (text) => h("span", { class: "tag" }, text);
 
-// A phone has room for few columns, so a cell there carries a second line.
+// A compact table has few columns, so a cell there carries a second line.
 export const twoLines = (first, second) => h("span", { class: "two-lines" }, first, h("span", { class: "second" }, second));
 
 // Figures at the head of a view. One with an address is a link to what it counts.
@@ -98,7 +98,7 @@ export class Notices {
     const reasons = [...new Set(Object.values(silent))];
     if (reasons.every((reason) => reason === "CLUSTER_AUTHORIZATION_FAILED")) return null;
     const who = names.length === 1 ? `Broker ${names[0]} does` : `Brokers ${names.join(", ")} do`;
-    return ["warn", `${who} not respond, so some ${what} are missing. ${reasons[0]}`];
+    return ["warn", `${who} not respond, so some ${what} are missing: ${reasons[0]}`];
   }
 }
 

@@ -15,12 +15,12 @@ const permission = (row) => state(row.permission === "Deny" ? "bad" : "good", ro
 const COLUMNS = [
   { key: "principal", label: "Principal", width: "minmax(0, 2fr)", phoneWidth: "minmax(0, 1.2fr)",
     cell: (row) => twoLines(h("span", { class: "name", title: row.principal }, row.principal), [permission(row), ` ${row.operation}`, row.host === "*" ? null : ` from ${row.host}`]) },
-  { key: "permission", label: "Permission", width: "92px", phone: false, cell: permission },
-  { key: "operation", label: "Operation", width: "minmax(0, 1.1fr)", phone: false },
-  { key: "kind", label: "Resource type", width: "minmax(116px, 1.1fr)", phone: false },
+  { key: "permission", label: "Permission", width: "92px", merged: true, cell: permission },
+  { key: "operation", label: "Operation", width: "minmax(0, 1.1fr)", merged: true },
+  { key: "kind", label: "Resource type", width: "minmax(116px, 1.1fr)", merged: true },
   { key: "name", label: "Resource", width: "minmax(0, 2fr)", phoneWidth: "minmax(0, 1fr)", wraps: true, cell: (row) => twoLines(h("span", { title: row.name }, row.name), `${row.kind}, ${row.pattern}`) },
-  { key: "pattern", label: "Pattern", width: "76px", phone: false, cell: (row) => (row.pattern === "literal" ? h("span", { class: "faint" }, row.pattern) : tag(row.pattern)) },
-  { key: "host", label: "Host", width: "minmax(0, 1fr)", phone: false, cell: (row) => h("span", { class: "mono muted", title: row.host }, row.host) },
+  { key: "pattern", label: "Pattern", width: "76px", merged: true, cell: (row) => (row.pattern === "literal" ? h("span", { class: "faint" }, row.pattern) : tag(row.pattern)) },
+  { key: "host", label: "Host", width: "minmax(0, 1fr)", merged: true, cell: (row) => h("span", { class: "mono muted", title: row.host }, row.host) },
 ];
 
 function withoutAcls(facts) {

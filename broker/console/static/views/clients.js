@@ -17,12 +17,12 @@ const size = (key) => (row) => h("span", { title: `${count(row[key])} bytes` }, 
 
 function columns(byUser) {
   const ofClients = [
-    { key: "address", label: "Address", width: "minmax(0, 1fr)", phone: false, cell: (row) => h("span", { class: "mono muted", title: row.address }, row.address) },
-    { key: "id", label: "Client id", width: "minmax(0, 1.6fr)", phone: false, cell: (row) => name(row.id) },
+    { key: "address", label: "Address", width: "minmax(0, 1fr)", merged: true, cell: (row) => h("span", { class: "mono muted", title: row.address }, row.address) },
+    { key: "id", label: "Client id", width: "minmax(0, 1.6fr)", merged: true, cell: (row) => name(row.id) },
     { key: "software", label: "Software", width: "minmax(0, 1.4fr)", phone: false, cell: (row) => h("span", { title: row.software }, row.software || NONE) },
   ];
   return [
-    { key: "principal", label: "Principal", width: "minmax(0, 1.6fr)", cell: (row) => name(row.principal), phoneCell: (row) => twoLines(name(row.principal), row.id) },
+    { key: "principal", label: "Principal", width: "minmax(0, 1.6fr)", cell: (row) => name(row.principal), phoneCell: (row) => twoLines(name(row.principal), byUser ? null : `${row.id || NONE} from ${row.address}`) },
     ...(byUser ? [] : ofClients),
     { key: "brokers", label: "Brokers", width: "64px", phone: false },
     { key: "open", label: "Open", width: "48px", phone: false, num: true, cell: (row) => count(row.open) },
@@ -63,7 +63,7 @@ export async function show({ page, main, life }) {
   // Users have other columns, so the view is built again.
   const rebuild = () => dispatchEvent(new HashChangeEvent("hashchange"));
   const tools = [filter(life, "Filter clients", draw), choice(life, "Which rows", "by", ROWS, rebuild), choice(life, "Which connections", "brokers", WHOSE, refresh)];
-  replace(page, head({ title, sub: "The last five minutes, on all brokers", tools }), notices.element, table.element);
+  replace(page, head({ title, sub: "The last five minutes", tools }), notices.element, table.element);
 
   async function load() {
     const brokers = Number(current().parameters.get("brokers") === "1");

@@ -23,7 +23,7 @@ const CONSUMER = {
   noMembers: "Its offsets are kept; a consumer with this group.id resumes from them.",
   noOffsets: ["This group has committed no offsets", "They appear here as soon as one of its members commits."],
   memberColumns: [],
-  readers: { key: "owner", label: "Member", width: "minmax(0, 2fr)", phone: false, cell: (row) => (row.owner ? memberCell(row.owner) : h("span", { class: "faint" }, "unassigned")) },
+  readers: { key: "owner", label: "Member", width: "minmax(0, 2fr)", merged: true, cell: (row) => (row.owner ? memberCell(row.owner) : h("span", { class: "faint" }, "unassigned")) },
   rows(group) {
     const names = new Map(group.members.map((each) => [each.id, memberName(each)]));
     return group.offsets.map(([topic, partition, offset, end, owner, lag]) => ({ topic, partition, offset, end, owner: names.get(owner) ?? owner, lag }));
@@ -59,7 +59,7 @@ function memberTable(life, kind) {
     columns: [
       { key: "client", label: "Client", width: "minmax(0, 1fr)", phone: false, cell: (row) => h("span", { class: "name", title: row.client }, row.client) },
       { key: "id", label: "Member", width: "minmax(0, 2fr)", cell: (row) => memberCell(memberName(row), row.id) },
-      { key: "host", label: "Host", width: "minmax(0, 0.8fr)", phoneWidth: "minmax(0, 1fr)", cell: (row) => h("span", { class: "mono muted" }, row.host) },
+      { key: "host", label: "Host", width: "minmax(0, 0.8fr)", phoneWidth: "minmax(0, 1fr)", wraps: true, cell: (row) => h("span", { class: "mono muted" }, row.host) },
       ...kind.memberColumns,
       { key: "partitions", label: "Partitions", width: "84px", phoneWidth: "68px", num: true, cell: (row) => count(row.partitions) },
     ],

@@ -29,7 +29,7 @@ export async function show({ page, main, life, facts }) {
       { key: "type", label: "Type", width: "100px", phone: false },
       { key: "coordinator", label: "Coordinator", width: "104px", phone: false, num: true },
       { key: "partitions", label: "Partitions", width: "96px", phone: false, num: true, sort: false, cell: (row) => count(lags.get(row.id)?.value?.[1]) },
-      { key: "lag", label: "Lag", width: "100px", phoneWidth: "72px", num: true, value: (row) => lags.get(row.id)?.value?.[0] ?? -1, cell: (row) => atLeast(count(lags.get(row.id)?.value?.[0]), lags.get(row.id)?.isPartial) },
+      { key: "lag", label: "Lag", width: "100px", phoneWidth: "72px", num: true, value: (row) => lags.get(row.id)?.value?.[0], cell: (row) => atLeast(count(lags.get(row.id)?.value?.[0]), lags.get(row.id)?.isPartial) },
     ],
     onShow: (rows) => askLags(rows),
     all: () => groups.length,

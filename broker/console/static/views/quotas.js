@@ -31,7 +31,7 @@ const nameOf = (entity) => TYPES.filter(([type]) => type in entity).map(([type, 
 
 const COLUMNS = [
   { key: "name", label: "Applies to", width: "minmax(0, 2fr)", cell: (row) => twoLines(entityCell(row), row.kind) },
-  { key: "kind", label: "Quota", width: "minmax(0, 1fr)", phone: false, cell: (row) => h("span", { class: "mono" }, row.kind) },
+  { key: "kind", label: "Quota", width: "minmax(0, 1fr)", merged: true, cell: (row) => h("span", { class: "mono" }, row.kind) },
   { key: "value", label: "Limit per broker", width: "160px", phoneWidth: "124px", num: true, cell: (row) => h("span", { title: digits(row.value ?? "") }, limit(row)) },
 ];
 

@@ -31,6 +31,8 @@ export async function show({ page, main, life, facts }) {
   let running = null;
   let openRow = null;
   let isExporting = false;
+  // How far the page itself has scrolled the list. It is elsewhere only if the user has scrolled.
+  let ownTop = 0;
   const table = new Table({
     label: "Records", life, fixed: true, key: idOf, open: (row) => (openRecord(row), null),
     onHere: (row) => !aside.hidden && row && openRecord(row),
@@ -99,13 +101,15 @@ export async function show({ page, main, life, facts }) {
 
   const isNewestFirst = () => pager.wanted.start === "end";
 
-  // Whether new records would move or push out rows that the user is reading.
-  function isHeld() {
+  function isReading() {
     const { scrollTop, scrollHeight, clientHeight } = table.body;
     const selection = getSelection();
     const isBusy = !aside.hidden || (!selection.isCollapsed && table.body.contains(selection.anchorNode)) || (table.here > 0 && table.body === document.activeElement);
-    return isNewestFirst() ? isBusy || scrollTop > 0 : pager.isFull && (isBusy || scrollTop + clientHeight < scrollHeight - 1);
+    return isBusy || (isNewestFirst() ? scrollTop > 0 : scrollTop !== ownTop && scrollTop + clientHeight < scrollHeight - 1);
   }
+
+  // Whether new records would move or push out rows that the user is reading.
+  const isHeld = () => (isNewestFirst() || pager.isFull) && isReading();
 
   function goOn() {
     close();
@@ -129,7 +133,7 @@ export async function show({ page, main, life, facts }) {
     running = null;
     const isStopped = failure?.name === "AbortError";
     if (pager?.last) {
-      draw(failure ? (isStopped ? "stopped" : "failed") : "done");
+      draw(failure ? (isStopped ? "stopped" : "failed") : "done", how === "tail");
       document.body.dataset.records = `${pager.rows.length} ${how}`;
     } else {
       // The rows of the previous topic must not stay under the new one's name.
@@ -152,6 +156,7 @@ export async function show({ page, main, life, facts }) {
     }
     drawTools();
     if (how !== "tail") {
+      ownTop = 0;
       await pager?.turn(how === "anew" ? null : how, signal);
       return;
     }
@@ -172,7 +177,7 @@ export async function show({ page, main, life, facts }) {
   }
 
   // `state` is "running", "done", "stopped" or "failed".
-  function draw(state) {
+  function draw(state, hasTailed) {
     if (state === "running" && running.how === "tail") return;
     const { rows } = pager;
     const isFiltered = controls.isFiltered();
@@ -185,7 +190,13 @@ export async function show({ page, main, life, facts }) {
       : `${plural(rows.length, "record")} of ${plural(pager.offsets, "offset")}`;
     said.textContent = summary + (isLive() ? pace(pager, !resume.hidden) : "");
     if (!rows.length) blank(...absence(pager, state, isFiltered));
+    // From the oldest record, the list stays at its top until those rows are pushed out. Then it follows its end.
+    const follows = hasTailed && !isNewestFirst() && (pager.isFull || table.body.scrollTop > 0) && !isReading();
     table.setRows(isNewestFirst() ? [...rows].reverse() : rows);
+    if (follows) {
+      table.body.scrollTop = table.body.scrollHeight;
+      ownTop = table.body.scrollTop;
+    }
     drawTools();
   }
 
@@ -208,8 +219,8 @@ export async function show({ page, main, life, facts }) {
     const load = () => pager.whole(row.partition, row.offset, life.signal);
     detail(aside, row, { load, close, resend: facts.write && !row.unreadable ? resend : null });
     aside.parentElement.classList.add("open");
-    table.setNarrow(true);
-    if (matchMedia("(max-width: 720px)").matches) aside.focus();
+    table.draw(false);
+    if (getComputedStyle(aside).position === "fixed") aside.focus();
   }
 
   // The record of a link may be on another page.
@@ -224,7 +235,7 @@ export async function show({ page, main, life, facts }) {
   function hideRecord() {
     aside.hidden = true;
     aside.parentElement.classList.remove("open");
-    table.setNarrow(false);
+    table.draw(false);
   }
 
   function close() {
@@ -266,5 +277,5 @@ function absence({ last, hasMore, offsets, isBackward, scanned, unsearched }, st
   if (unsearched) return [scanned ? "Not all records were searched" : "Nothing was searched", "The notes above give the reason."];
   if (hasMore) return ["Nothing found so far", `${isBackward ? "Older" : "Newer"} continues from here.`];
   if (offsets === 0) return ["This topic has no records", "Send one with odradek produce TOPIC or any producer. With Live on, it appears immediately."];
-  return isFiltered ? ["No matches", "A record must match all of the filters."] : ["No records here", "Choose another start, or turn on Live to wait for new records."];
+  return isFiltered ? ["No matches", "A record must match all of the filters, and case matters in text. Write bytes as 01 a3 18, and a header as name=text."] : ["No records here", "Choose another start, or turn on Live to wait for new records."];
 }

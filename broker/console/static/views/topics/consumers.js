@@ -24,7 +24,7 @@ export function consumerTable(life, topic, { user }) {
       { key: "state", label: "State", width: "minmax(120px, 1fr)", phoneWidth: "minmax(0, 1fr)", cell: (row) => groupState(row.state) },
       { key: "members", label: "Members", width: "90px", phone: false, num: true, cell: (row) => count(row.members) },
       { key: "partitions", label: "Committed partitions", width: "160px", phone: false, num: true, cell: (row) => `${count(row.partitions)} of ${count(partitions)}` },
-      { key: "lag", label: "Lag", width: "110px", phoneWidth: "72px", num: true, value: (row) => row.lag ?? -1, cell: (row) => atLeast(count(row.lag), row.partial) },
+      { key: "lag", label: "Lag", width: "110px", phoneWidth: "72px", num: true, cell: (row) => atLeast(count(row.lag), row.partial) },
     ],
     empty: empty(`No group ${user ? "that you may see " : ""}consumes this topic`, "A group that you may describe appears here when it commits an offset or has a member assigned to the topic."),
   });
