@@ -50,7 +50,6 @@ class Fetching:
         self.lost: Offsets = {}
         """How many offsets were deleted before they could be read."""
         self._overruns: dict[TopicPartition, Overrun] = {}
-        self._stable: Offsets = {}
         if held := self.finder.open_transactions:
             warn(stop_notice(held, "`odradek consume --read-uncommitted`"))
 
@@ -79,20 +78,21 @@ class Fetching:
             active_ms = clock.monotonic_ms()
             for pieces in fetcher.read():
                 yield from pieces
-                if pieces or not fetcher.is_caught_up or maybe_remote(self._client, clock, fetcher.positions):
+                if pieces or not fetcher.is_caught_up:
                     active_ms = clock.monotonic_ms()
-                else:
-                    yield from self._without_records(fetcher, clock.monotonic_ms() - active_ms)
+                elif clock.monotonic_ms() - active_ms > self._client.failover_timeout_ms:
+                    self._check_stall(fetcher.positions)
+                    active_ms = clock.monotonic_ms()
             yield from self._deleted(fetcher)
 
-    def _without_records(self, fetcher: Fetcher[_Piece], idle_ms: int) -> Iterator[_Piece]:
-        """End the partitions whose last records compaction has removed. A new leader may just not show them yet."""
-        for partition in list(fetcher.positions):
-            if self._stable.get(partition, -1) >= self.stops[partition]:
-                fetcher.unassign([partition])
-                yield partition, self.stops[partition], iter(())
-            elif idle_ms > self._client.failover_timeout_ms:
-                raise CommandError(f"{partition} was truncated during the read; read it again")
+    def _check_stall(self, positions: Offsets) -> None:
+        """Fail unless a download explains the empty responses. Taking them for the end could lose records."""
+        if not maybe_remote(self._client, self._client.clock, positions):
+            partition, position = min(positions.items())
+            raise CommandError(
+                f"{partition} gives no records from offset {position}, although it ended at {self.stops[partition]} "
+                "when the read began; it may have been truncated, so read it again"
+            )
 
     def _deleted(self, fetcher: Fetcher[_Piece]) -> Iterator[_Piece]:
         """Go on after the records that retention has deleted."""
@@ -108,7 +108,6 @@ class Fetching:
     def _decode(
         self, partition: TopicPartition, data: PartitionData, first: int, stop: int | None
     ) -> tuple[int | None, _Piece | None]:
-        self._stable[partition] = data.last_stable_offset
         records = memoryview(cast(Buffer, data.records or b""))
         end = min(next_offset_after(records) or first, self.stops[partition])
         if end <= first:

@@ -61,6 +61,8 @@ class Read:
         registry: str | None = None,
         progress: bool | None = None,
     ) -> None:
+        if not isinstance(topic, str):
+            raise TypeError(f"topic must be the name of one topic, not a {type(topic).__name__}")
         if values not in (None, "json", *_PLAIN):
             raise ValueError(f"values is {values!r}; expected 'json', 'text' or 'bytes'")
         if on_error not in ("fail", "null"):

@@ -139,6 +139,7 @@ def consume_topic(
         raise ValueError("group must not be empty, and max_bytes must be at least 1")
     with contextlib.closing(Read(topic, cluster, **options)) as read:
         with read.reported():
+            topic_id = read.client.topic(topic).topic_id
             fetching = read.fetching(replace(read.wanted, since=EARLIEST, until=LATEST))
             starts = _group_starts(read, fetching, group)
             cut: Offsets = {}
@@ -146,6 +147,10 @@ def consume_topic(
         offsets = fetching.positions | cut
         yield Portion(table, bool(cut), {each.partition: count for each, count in fetching.lost.items()})
         with read.reported():  # unchanged offsets are committed too, since they would expire otherwise
+            if (
+                read.client.metadata([topic]).topics[topic].topic_id != topic_id
+            ):  # they would skip its successor's records
+                raise CommandError(f"topic {topic} was deleted during the block, so group {group} has not committed")
             if errors := commit_errors(read.client, read.client.clock, group, offsets, NO_MEMBER):
                 reason = "it has members now" if view(read.client, group).members else describe(min(errors), None)
                 raise CommandError(f"group {group} could not commit, so it will deliver these records again: {reason}")
@@ -205,5 +210,10 @@ def _table(read: Read, records: Iterator[pa.RecordBatch]) -> pa.Table:
     for batch in batches:
         partitions = integers_of(batch[PARTITION])
         edges = np.flatnonzero(np.diff(partitions, prepend=-1, append=-1)).tolist()
-        runs += [(partitions[start], batch[start:end]) for start, end in itertools.pairwise(edges)]
-    return pa.Table.from_batches([batch for _, batch in sorted(runs, key=lambda run: run[0])], schema)
+        runs += [(partitions[start], start, end, batch) for start, end in itertools.pairwise(edges)]
+    chunks: list[tuple[int, int, pa.RecordBatch]] = []
+    for _, start, end, batch in sorted(runs, key=lambda run: run[0]):
+        if chunks and chunks[-1][2] is batch and chunks[-1][1] == start:  # each chunk has a cost for the table's user
+            start = chunks.pop()[0]
+        chunks.append((start, end, batch))
+    return pa.Table.from_batches([batch[start:end] for start, end, batch in chunks], schema)

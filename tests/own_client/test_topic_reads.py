@@ -26,6 +26,7 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from odradek import Cluster, ClusterError, consume_topic, read_topic, scan_topic
 from odradek.errors import RecordValueError, TopicWarning
 from odradek.frames.reading import raw
+from odradek.network.client.cluster_client import ClusterClient
 from odradek.topic_io import fetching, progress, reading
 from tests.support.cluster import python_environment
 from tests.support.polling import eventually
@@ -287,6 +288,25 @@ def test_a_group_hears_of_deleted_records_and_of_a_new_topic(cluster, topic):
         assert numbers(portion.table) == [3, 4]
 
 
+def test_a_group_does_not_commit_to_a_successor_of_its_topic(cluster, topic):
+    put(cluster, topic, 1)
+    with pytest.raises(ClusterError, match="was deleted"), consume_topic(topic, cluster, group=topic):  # noqa: PT012
+        cluster.delete_topic(topic)
+        cluster.create_topic(topic, 2)
+    assert cluster.committed(topic, topic) == {}
+
+
+def test_empty_responses_are_not_taken_for_the_end(cluster, topic, monkeypatch):
+    put(cluster, topic, 1)
+    real, empty = fetching.next_offset_after, [None] * 3
+    monkeypatch.setattr(fetching, "next_offset_after", lambda records: empty.pop() if empty else real(records))
+    assert numbers(read_topic(topic, cluster)) == [1]
+    monkeypatch.setattr(fetching, "next_offset_after", lambda records: None)
+    monkeypatch.setattr(ClusterClient, "failover_timeout_ms", 100)
+    with pytest.raises(ClusterError, match="gives no records from offset 0"):
+        read_topic(topic, cluster)
+
+
 def test_a_group_refuses_members_and_skipping(cluster, topic):
     for options in ({"last": 1}, {"latest": True}):
         with pytest.raises(ValueError, match="would skip"), consume_topic(topic, cluster, group=topic, **options):
@@ -333,6 +353,18 @@ def test_ctrl_c_stops_a_read_that_waits(cluster, topic):
     finally:
         signal.signal(signal.SIGINT, handler)
     assert cluster.committed(topic, topic) == {}
+
+
+def test_a_read_does_not_pay_for_importing_pandas(cluster, topic):
+    serialized(cluster, topic, AvroSerializer, {"type": "string"}, "text")
+    registry = cluster.schema_registry.client_config
+    config = cluster.client_config | {f"schema.registry.{key}": value for key, value in registry.items()}
+    program = f"""
+import sys, odradek
+assert odradek.read_topic({topic!r}, config={config})["value"].to_pylist() == ["text"]
+assert not {{"pandas", "pyspark"}} & sys.modules.keys()
+"""
+    subprocess.run([sys.executable, "-c", program], env=os.environ | python_environment(), check=True)
 
 
 def test_the_import_loads_nothing_more_and_a_missing_extra_is_named():

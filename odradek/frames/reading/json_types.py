@@ -11,7 +11,7 @@ import pyarrow as pa
 
 from odradek.frames.reading.casts import is_bytes
 from odradek.frames.schemas.json_schema.plan import DIGITS, Target
-from odradek.frames.schemas.json_schema.readers import ArrayReader, MapReader, RecordReader
+from odradek.frames.schemas.json_schema.readers import ArrayReader, MapReader, Reader, RecordReader
 from odradek.frames.schemas.json_schema.shapes import as_text
 from odradek.frames.schemas.shapes import FieldError
 from odradek.network.inputs.json_text import RoundedFloat, parse_number
@@ -20,6 +20,17 @@ from odradek.schemas.json_schema.form import NOTHING, Node
 
 _INFERRED = {bool: pa.bool_(), int: pa.int64(), float: pa.float64(), RoundedFloat: pa.float64(), str: pa.string()}
 _TEXTS = (pa.string(), pa.large_string(), pa.string_view())
+_STRINGS: dict[type, Reader] = {str: lambda text: text.encode().decode()}  # it may have half of a surrogate pair
+_WHOLE: dict[type, Reader] = {RoundedFloat: lambda number: json_integer(parse_number(number.text))}
+_READERS: dict[pa.DataType, dict[type, Reader]] = {
+    pa.null(): {},
+    pa.bool_(): {bool: bool},
+    pa.int64(): {int: lambda number: number if -(2**63) <= number < 2**63 else None},
+    pa.float64(): {int: to_double, float: float, RoundedFloat: lambda number: None if math.isinf(number) else number},
+    pa.string(): _STRINGS,
+    DIGITS: {int: str, RoundedFloat: as_text, **_STRINGS},
+}
+"""By the type that holds a JSON form, the reader of each class of parsed value. Only NaN and infinity are floats."""
 
 Plan = tuple[Node, Target]
 """The schema that refuses the properties which a type lacks, and how values are read before they are `converted`."""
@@ -69,7 +80,8 @@ def plan(kind: pa.DataType, *, is_fixed: bool) -> Plan:
         node, item = plan(kind.value_type, is_fixed=is_fixed)
         return {"items": node}, Target(pa.list_(item.type), ArrayReader(item.read))
     plain = _plain(kind)
-    return {}, Target(plain, functools.partial(_scalar, plain, kind, is_fixed))
+    readers = _READERS[plain] | (_WHOLE if is_fixed and plain == pa.int64() else {})
+    return {}, Target(plain, functools.partial(_scalar, readers, kind))
 
 
 def object_plan(fields: dict[str, Plan]) -> Plan:
@@ -104,22 +116,10 @@ def _plain(kind: pa.DataType) -> pa.DataType:
     raise TypeError(f"JSON cannot be read as the type {kind}")
 
 
-def _scalar(plain: pa.DataType, kind: pa.DataType, is_fixed: bool, value: Any) -> Any:
-    """Read a parsed value as the `plain` form of a scalar type. Raises ValueError and OverflowError."""
-    if value is None:
-        return None
-    own = _INFERRED.get(type(value))
-    if isinstance(value, str):
-        value.encode()  # it may have half of a surrogate pair
-    if plain == DIGITS and own in (pa.int64(), pa.float64(), pa.string()):
-        return value if isinstance(value, str) else as_text(value)
-    if (own, plain) == (pa.int64(), pa.float64()):
-        return to_double(value)
-    if isinstance(value, RoundedFloat) and plain == pa.int64() and is_fixed:
-        return json_integer(parse_number(value.text))
-    is_beyond = (
-        not -(2**63) <= value < 2**63 if own == pa.int64() else isinstance(value, RoundedFloat) and math.isinf(value)
-    )
-    if own is None or own != plain or is_beyond:
+def _scalar(readers: dict[type, Reader], kind: pa.DataType, value: Any) -> Any:
+    """Read a parsed value by the reader of its class, which gives None if it does not fit."""
+    read = readers.get(type(value))
+    found = None if read is None else read(value)
+    if found is None and value is not None:
         raise ValueError(f"{as_text(value):.80} does not fit the type {kind}")
-    return value
+    return found

@@ -58,8 +58,8 @@ class Rows:
         kind = self._values.fix()
         own = [*_RECORD, *[(ERROR, pa.string())] * self._has_errors]
         schema = pa.schema([*own, *(kind if pa.types.is_struct(kind) else [("value", kind)])])
-        if reserved := {name for name in schema.names if schema.names.count(name) > 1}:
-            raise CommandError(f"the values have the field {min(reserved)}, whose name is reserved for the record")
+        if reserved := set(schema.names[: len(own)]) & set(schema.names[len(own) :]):
+            raise CommandError(f"the values have the field {min(reserved)}, whose name is reserved; read them as text")
         decoded = itertools.chain((sample.popleft() for _ in range(len(sample))), map(self._decoded, rest))
         return schema, (self._laid_out(schema, kind, *each) for each in decoded)
 

@@ -13,7 +13,7 @@ import pyarrow.compute as pc
 from odradek.frames.records.columns import Int64s
 from odradek.frames.schemas.avro.decoder import AvroDecoder
 from odradek.frames.schemas.carried import check_carried
-from odradek.frames.schemas.columnar.arrays import taken, valid_of
+from odradek.frames.schemas.columnar.arrays import of_values, taken, valid_of
 from odradek.frames.schemas.columnar.program import Program
 from odradek.frames.schemas.decoders import Decoder
 from odradek.frames.schemas.framing import Frames, frames_of
@@ -105,7 +105,7 @@ def with_headers(batch: pa.RecordBatch, name: str, part: str | None) -> tuple[pa
         return column, {}
     headers = batch.column("headers")
     every = headers.flatten()
-    is_named = pc.equal(pc.struct_field(every, "key"), HEADER_NAMES[part]).fill_null(False)
+    is_named = pc.is_in(pc.struct_field(every, "key").cast(pa.string()), of_values([HEADER_NAMES[part]], pa.string()))
     if not is_named.true_count:
         return column, {}
     found = column.cast(pa.large_binary())
