@@ -132,13 +132,13 @@ def _tasks(options: ReadOptions, start: Position | None) -> list[Any]:
     with ClusterMetadata(options) as metadata:
         if start is None or not start.offsets:
             metadata.partitions(options)  # a topic that neither the table nor the cluster has is an error
-        planner = StreamPlanner(options, metadata, SystemClock())
+        planner = StreamPlanner(options, metadata, SystemClock(), is_batch=True)
         begin = INITIAL if start is None else start.to_json()
         end = planner.latest_offset(begin, ReadAllAvailable())
         ranges = planner.ranges(begin, end)
         if not ranges:
             return []
-        firsts = earliest(metadata, [(each.topic, each.partition) for each in ranges])
+        firsts = earliest(metadata, [each.place for each in ranges])
         for each in ranges:
             if (first := firsts[each.topic, each.partition]) > each.start:
                 data_loss_reporter(options, logger.warning)(

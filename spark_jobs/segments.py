@@ -16,7 +16,7 @@ from odradek.spark_jobs.connector.reading.pushdown import FilteredReader
 from odradek.spark_jobs.connector.reading.row_filter import RowFilter
 from odradek.spark_jobs.connector.reading.tasks import check_columns, spark_schema
 from odradek.spark_jobs.options.checks import OptionError, check_definition, check_read, positive
-from odradek.spark_jobs.options.read import Subscription, flag, read_columns, reads_committed, subscription
+from odradek.spark_jobs.options.read import Subscription, columns_of, flag, reads_committed, subscription
 from odradek.spark_jobs.spark_versions import DataSource, DataSourceReader, InputPartition
 from odradek.spark_jobs.workers.garbage import freeze_imports
 
@@ -53,7 +53,7 @@ class SegmentOptions:
         return cls(
             paths=paths,
             selection=subscription(given) if selected else None,
-            columns=read_columns(given, flag(given, "includeHeaders", False)),
+            columns=columns_of(given),
             read_committed=reads_committed(given),
             verify=flag(given, "verifyChecksums", True),
             piece_bytes=positive(given, "pieceBytes") or PIECE_BYTES,

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 
 
 logger = logging.getLogger("spark_jobs.source")
+_warn_once = functools.cache(logger.warning)  # Spark creates a writer for each micro-batch, in a process that it reuses
 
 FORMAT = "odradek"
 # Spark's setting; false by default.
@@ -128,15 +129,6 @@ def _warn_of_spelling(schema: StructType) -> None:
                 f"the column {name!r} is taken for the record's {part}, whereas Spark's Kafka connector ignores it; "
                 f"rename it to {part!r}, or drop it"
             )
-
-
-@functools.cache
-def _warn_once(warning: str) -> None:
-    """Log a warning once in a process.
-
-    Spark creates a writer for each micro-batch, in a process that it reuses.
-    """
-    logger.warning("%s", warning)
 
 
 def register(spark: SparkSession, *, pushdown: bool = False) -> None:

@@ -45,22 +45,16 @@ def check_rate_limits(limiting_option: str | None, minimum: int | None, is_repea
     Without admission control, `availableNow` and `once` end a query after one batch, however little it was allowed. So
     a maximum is taken only where the trigger is known to repeat.
     """
-    if minimum is not None:
-        require_admission_control("minOffsetsPerTrigger")
+    if minimum is not None and not HAS_ADMISSION_CONTROL:
+        raise OptionError(
+            f"option minOffsetsPerTrigger needs Spark 4.2 or newer, and this is {pyspark.__version__}. Remove the "
+            'option, upgrade Spark, or use format("kafka")'
+        )
     if limiting_option is not None and not is_repeating and not HAS_ADMISSION_CONTROL:
         raise OptionError(
             f"option {limiting_option} needs Spark 4.2 or newer, and this is {pyspark.__version__}, where it works "
             "only with the default or a processingTime trigger, after register(spark), and without Spark Connect. Use "
             'such a trigger (--every for a built-in job), remove the option, upgrade Spark, or use format("kafka")'
-        )
-
-
-def require_admission_control(option: str) -> None:
-    """Raise OptionError for a rate limit where Spark would end an `availableNow` query after one limited batch."""
-    if not HAS_ADMISSION_CONTROL:
-        raise OptionError(
-            f"option {option} needs Spark 4.2 or newer, and this is {pyspark.__version__}. Remove the option, upgrade "
-            'Spark, or use format("kafka")'
         )
 
 
@@ -122,14 +116,7 @@ if TYPE_CHECKING:
         LessThanOrEqual,
         Not,
     )
-    from pyspark.sql.streaming.datasource import (
-        ReadAllAvailable,
-        ReadLimit,
-        ReadMaxBytes,
-        ReadMaxRows,
-        ReadMinRows,
-        SupportsTriggerAvailableNow,
-    )
+    from pyspark.sql.streaming.datasource import ReadAllAvailable, ReadLimit, ReadMaxRows, SupportsTriggerAvailableNow
 else:
     from pyspark.sql import datasource
     from pyspark.sql.datasource import DataSource, DataSourceReader
@@ -140,10 +127,8 @@ else:
     GreaterThan, GreaterThanOrEqual, LessThan, LessThanOrEqual = _classes(
         datasource.__name__, (4, 1), "GreaterThan GreaterThanOrEqual LessThan LessThanOrEqual"
     )
-    ReadLimit, ReadAllAvailable, ReadMaxBytes, ReadMaxRows, ReadMinRows, SupportsTriggerAvailableNow = _classes(
-        "pyspark.sql.streaming.datasource",
-        (4, 2),
-        "ReadLimit ReadAllAvailable ReadMaxBytes ReadMaxRows ReadMinRows SupportsTriggerAvailableNow",
+    ReadLimit, ReadAllAvailable, ReadMaxRows, SupportsTriggerAvailableNow = _classes(
+        "pyspark.sql.streaming.datasource", (4, 2), "ReadLimit ReadAllAvailable ReadMaxRows SupportsTriggerAvailableNow"
     )
 
     if VERSION >= (4, 1):
@@ -176,11 +161,8 @@ __all__ = [
     "Not",
     "ReadAllAvailable",
     "ReadLimit",
-    "ReadMaxBytes",
     "ReadMaxRows",
-    "ReadMinRows",
     "SupportsTriggerAvailableNow",
     "register_source",
-    "require_admission_control",
     "require_pushdown",
 ]

@@ -155,28 +155,34 @@ def _session(folder: Path, jars: Sequence[Path]) -> Iterator[Any]:
         spark.stop()
 
 
-def _markdown(rows: Sequence[Mapping[str, str]]) -> str:
+def markdown(rows: Sequence[Mapping[str, str]]) -> str:
     lines = [f"| {' | '.join(cells)} |" for cells in (rows[0], *(each.values() for each in rows))]
     return "\n".join([lines[0], "|---" * len(rows[0]) + "|", *lines[1:]])
 
 
-def run(
-    options: argparse.Namespace, tables: Callable[[Bench, float], Iterable[list[Row]]], jars: Sequence[Path] = ()
-) -> None:
-    """Prints the tables in Markdown. `tables` is given the share of the full number of records."""
+@contextlib.contextmanager
+def one_broker(settings: Mapping[str, str] | None = None) -> Iterator[tuple[str, Path]]:
+    """Yields the broker's address and a temporary folder."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that the broker ends too
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         zookeeper = EmbeddedZooKeeper(folder / "zookeeper", free_ports(1)[0], folder / "zookeeper.log")
         stack.callback(zookeeper.stop)
         zookeeper.wait_until_ready(CLOCK)
-        cluster = stack.enter_context(running_cluster(["odradek"], folder / "cluster", zookeeper.connect))
-        spark = stack.enter_context(_session(folder, jars))
+        cluster = stack.enter_context(running_cluster(["odradek"], folder / "cluster", zookeeper.connect, settings))
+        yield cluster.bootstrap, folder
+
+
+def run(
+    options: argparse.Namespace, tables: Callable[[Bench, float], Iterable[list[Row]]], jars: Sequence[Path] = ()
+) -> None:
+    """Prints the tables in Markdown. `tables` is given the share of the full number of records."""
+    with one_broker() as (bootstrap, folder), _session(folder, jars) as spark:
         formats = [options.format] if options.format else [CONNECTOR, OURS]
-        bench = Bench(spark, cluster.bootstrap, folder, formats, 1 if options.quick else options.rounds)
+        bench = Bench(spark, bootstrap, folder, formats, 1 if options.quick else options.rounds)
         before = cpu_split()
         for rows in tables(bench, 0.002 if options.quick else 1):
-            print(f"\n{_markdown(rows)}\n", flush=True)
+            print(f"\n{markdown(rows)}\n", flush=True)
         everyone, own = (now - then for then, now in zip(before, cpu_split(), strict=True))
     foreign = max(0.0, 1 - own / everyone)
     print(f"other processes took {foreign:.0%} of the CPU time" + (": INVALID" if foreign > MAX_FOREIGN_CPU else ""))

@@ -129,7 +129,8 @@ class Fetcher(Generic[T]):
     ) -> None:
         self._client = client
         self._clock = clock
-        self._settings = settings
+        self.settings = settings
+        """The caller may replace them to change the sizes of the next request."""
         self._decode = decode
         self._on_error = on_error
         self._on_response = on_response
@@ -194,7 +195,7 @@ class Fetcher(Generic[T]):
         self._routes, self._redirected, self.needs_leaders = kept, set(), False
         for partition, leader in leaders.items():
             if partition not in kept:
-                lanes = ((leader, lane) for lane in range(self._settings.lanes))
+                lanes = ((leader, lane) for lane in range(self.settings.lanes))
                 kept[partition] = route = min(lanes, key=counts.__getitem__)
                 counts[route] += 1
         self._topic_ids.update((name, each) for name, each in (topic_ids or {}).items() if each != ZERO_UUID)
@@ -230,7 +231,7 @@ class Fetcher(Generic[T]):
                 selector.register(descriptor, selectors.EVENT_READ)
             ready = {key.fd for key, _ in selector.select(timeout_ms / 1000)}
         found: list[T] = []
-        due_ns = self._clock.monotonic_ns() - self._settings.wait_ms * 1_000_000
+        due_ns = self._clock.monotonic_ns() - self.settings.wait_ms * 1_000_000
         for descriptor, route in waiting.items():
             if descriptor in ready:
                 found += self._receive(route)
@@ -304,7 +305,7 @@ class Fetcher(Generic[T]):
                 connection, versions, _ = lane.channel
                 version = choose_version(FetchRequest.API_KEY, versions, newest) if versions else newest
                 epochs = self.last_epochs if version >= _LAST_EPOCH_VERSION else None
-                connection.send_request(request_for(offsets, self._settings, self._topic_ids, epochs), version)
+                connection.send_request(request_for(offsets, self.settings, self._topic_ids, epochs), version)
             except (OSError, ApiError) as error:
                 self._disconnect(route, error, offsets)
             else:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from types import TracebackType
 from typing import TYPE_CHECKING
 
 from odradek.client.admin.topics import NOT_YET, TOPIC_PATIENCE_MS, described_topics, missing_partitions
@@ -72,9 +71,7 @@ class ClusterMetadata:
     def __enter__(self) -> ClusterMetadata:
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *error: object) -> None:
         self.close()
 
     def close(self) -> None:
@@ -160,29 +157,12 @@ class ClusterMetadata:
         """
         return set(missing_partitions(self._topics, self._clock, map(TopicPartition._make, partitions), topic_ids))
 
-    def broker(self, topic: str, partition: int, preferred: int | None) -> BrokerAddress:
-        """Where to fetch a partition: the preferred replica if it is live, else the leader.
-
-        Raises ApiError or OSError when there is no leader at the moment.
-        """
-        brokers = self.client.brokers()
-        if preferred is not None and preferred in brokers:
-            return brokers[preferred]
-        leader = leader_of({topic: self.client.topic(topic)}, TopicPartition(topic, partition))
-        if leader not in brokers:
-            raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE, f"there is no broker {leader}")
-        return brokers[leader]
-
     def leader(self, topic: str, partition: int) -> BrokerAddress | None:
         """The leader as last heard of, None where there is none or it can't be told: a hint for tasks."""
         with contextlib.suppress(OSError, ApiError):
-            return self.broker(topic, partition, None)
+            brokers = self.client.brokers()
+            return brokers.get(leader_of({topic: self.client.topic(topic)}, TopicPartition(topic, partition)))
         return None
-
-    def refresh(self, topic: str) -> None:
-        """Ask again who leads a topic's partitions; a failure is left for the next attempt."""
-        with contextlib.suppress(OSError, ApiError):
-            self.client.topic(topic, refresh=True)
 
     def offsets(self, wanted: Mapping[Partition, int]) -> dict[Partition, int]:
         """Offsets for -2 (earliest) and -1 (latest; the last stable offset when reading committed)."""

@@ -14,18 +14,19 @@ from __future__ import annotations
 
 import functools
 import logging
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Protocol
 
 from odradek.network.protocol.origin_tags import Closed, Opened, Origin
 from odradek.spark_jobs.connector.cluster import DataLossError
-from odradek.spark_jobs.connector.offsets.planning import Offsets
+from odradek.spark_jobs.connector.offsets.planning import Offsets, Range
 from odradek.spark_jobs.connector.offsets.position import Position
 from odradek.spark_jobs.connector.offsets.resolve import TopicMetadata
 from odradek.spark_jobs.options.read import Ahead, Partition, ReadOptions
 
 logger = logging.getLogger("spark_jobs.connector.copies")
+warn_once = functools.cache(logger.warning)
 
 _KEEP, _REWIND = (f"set the option odradek.ahead.of.copy to {each.value}" for each in (Ahead.KEEP, Ahead.REWIND))
 _WITH_OWN_CHECKPOINT = (
@@ -90,13 +91,26 @@ def warn_of_untracked(offsets: Offsets, origins: Mapping[str, Origin]) -> None:
 
 def past_gaps(offsets: Offsets, origins: Mapping[str, Origin]) -> dict[Partition, int]:
     """Return the offsets, with the start of the new records in place of those that lie in a copy's gap."""
-    found = dict(offsets)
-    for topic, origin in origins.items():
-        gaps = zip(origin.opened.ends, origin.opened.first_new, strict=True) if origin.opened else ()
-        for number, (end, start) in enumerate(gaps):
-            if end <= found.get((topic, number), start) < start:
-                found[topic, number] = start
-    return found
+    gaps = _gaps(origins)
+    return {each: gaps[each].stop if at in gaps.get(each, ()) else at for each, at in offsets.items()}
+
+
+def around_gaps(ranges: Iterable[Range], origins: Mapping[str, Origin]) -> Iterator[Range]:
+    """Yield the parts of the ranges before and after a copy's gap. Some may be empty."""
+    gaps = _gaps(origins)
+    for each in ranges:
+        gap = gaps.get(each.place) or range(0)
+        yield replace(each, end=min(each.end, gap.start))
+        yield replace(each, start=max(each.start, gap.stop))
+
+
+def _gaps(origins: Mapping[str, Origin]) -> dict[Partition, range]:
+    return {
+        (topic, number): range(*borders)
+        for topic, origin in origins.items()
+        if origin.opened
+        for number, borders in enumerate(zip(origin.opened.ends, origin.opened.first_new, strict=True))
+    }
 
 
 def _from_ancestor(
@@ -122,7 +136,7 @@ def _from_ancestor(
         if options.ahead_of_copy is not Ahead.REWIND and options.fail_on_data_loss:
             advice = f"To keep its output as it is, and continue with the copy's new records, {_REWIND} for one run"
             raise _refusal(f"{problem}. {advice}", options)
-        _warn_once(f"{problem}; continuing with the copy's new records")
+        warn_once(f"{problem}; continuing with the copy's new records")
     return _cut(own, ends)
 
 
@@ -183,8 +197,3 @@ def _being_filled(topic: str) -> DataLossError:
 
 def _refusal(text: str, options: ReadOptions) -> DataLossError:
     return DataLossError(f"{text}. {options.rollback_advice or _WITH_OWN_CHECKPOINT}")
-
-
-@functools.cache
-def _warn_once(text: str) -> None:
-    logger.warning("%s", text)

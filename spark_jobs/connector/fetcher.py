@@ -7,7 +7,6 @@ import logging
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import chain
-from typing import Protocol
 
 from odradek.client.admin.open_transactions import LASTING_MS
 from odradek.client.fetcher import Fetcher, FetchError, FetchSettings, PartitionGone
@@ -25,6 +24,10 @@ from odradek.timer.lasting import Lasting
 
 logger = logging.getLogger("spark_jobs.connector.fetcher")
 
+# Too small a first fetch costs one more request, whereas too large a one can cost megabytes in each task.
+_GUESSED_RECORD_BYTES = 100
+_SPARE_BYTES = 64 * 1024
+
 
 @dataclass(frozen=True, slots=True)
 class RecordSet:
@@ -36,10 +39,8 @@ class RecordSet:
     aborted: list[tuple[int, int]]
 
 
-class NextOffset(Protocol):
-    """Offset after the last complete batch of a record set, or None when it holds none."""
-
-    def __call__(self, records: memoryview) -> int | None: ...
+NextOffset = Callable[[memoryview], int | None]
+"""Returns the offset after the last complete batch of a record set, or None if it holds none."""
 
 
 class PartitionFetcher:
@@ -72,21 +73,19 @@ class PartitionFetcher:
         self._partition = TopicPartition(range_.topic, range_.partition)
         self._stalled_since_ms: int | None = None
         self._held = Lasting[TopicPartition](clock.monotonic_ms, LASTING_MS)
-
-    def __iter__(self) -> Iterator[RecordSet]:
-        options, partition, offset, end = self._options, self._partition, self._range.start, self._range.end
         settings = FetchSettings(
             isolation_level=int(options.read_committed),
             wait_ms=options.fetch_max_wait_ms,
             min_bytes=options.fetch_min_bytes,
-            partition_bytes=options.partition_fetch_bytes,
             response_bytes=options.fetch_max_bytes,
             rack=options.client_rack,
             timeout_ms=options.poll_timeout_ms,
         )
-        fetcher = Fetcher(
-            self._cluster.client, self._clock, settings, self._record_set, on_error=self._failed, log=logger.info
-        )
+        self._fetcher = Fetcher(cluster.client, clock, settings, self._decode, on_error=self._failed, log=logger.info)
+
+    def __iter__(self) -> Iterator[RecordSet]:
+        fetcher, partition, offset, end = self._fetcher, self._partition, self._range.start, self._range.end
+        self._fit(_GUESSED_RECORD_BYTES * (end - offset))
         if self._leader is None:
             fetcher.route({}, self._topic_ids)
         else:
@@ -97,7 +96,13 @@ class PartitionFetcher:
                 yield from chain.from_iterable(fetcher.read())
                 offset = self._out_of_range(fetcher.out_of_range[partition]) if fetcher.out_of_range else end
 
-    def _record_set(
+    def _fit(self, expected_bytes: int) -> None:
+        """Ask for little more than the rest of the range is expected to have."""
+        size = max(expected_bytes + _SPARE_BYTES, self._options.fetch_min_bytes)
+        size = min(size, self._options.partition_fetch_bytes)
+        self._fetcher.settings = self._fetcher.settings._replace(partition_bytes=size)
+
+    def _decode(
         self, partition: TopicPartition, data: PartitionData, offset: int, stop: int | None
     ) -> tuple[int | None, RecordSet | None]:
         records = data.records if isinstance(data.records, memoryview) else memoryview(b"")
@@ -105,6 +110,8 @@ class PartitionFetcher:
         if following is not None:
             self._stalled_since_ms = None
             self._held.end(partition)
+            first = min(offset, int.from_bytes(records[:8]))  # the first batch may begin before the offset
+            self._fit(len(records) * (self._range.end - following) // max(following - first, 1))
             aborted = [(each.first_offset, each.producer_id) for each in data.aborted_transactions or ()]
             return following, RecordSet(offset, records, aborted)
         if self._options.read_committed and 0 <= data.last_stable_offset <= offset < data.high_watermark:

@@ -48,10 +48,7 @@ _STREAMING_LOGGER = "org.apache.spark.sql.execution.streaming"
 def with_defaults(options: Mapping[str, str]) -> dict[str, str]:
     """The source's options with the jobs' defaults. Option names are case-insensitive."""
     given = {name.lower() for name in options}
-    return {
-        **{name: value for name, value in DEFAULTS.items() if name.lower() not in given},
-        **options,
-    }
+    return {name: value for name, value in DEFAULTS.items() if name.lower() not in given} | dict(options)
 
 
 def waking(options: Mapping[str, str], every: str | None) -> dict[str, str]:
@@ -59,9 +56,7 @@ def waking(options: Mapping[str, str], every: str | None) -> dict[str, str]:
 
     A trigger with that interval would run only one limited batch in each, and so fall behind.
     """
-    if every is None:
-        return dict(options)
-    return {**options, "odradek.wake.interval.ms": str(duration_ms(every, "--every"))}
+    return {**options, "odradek.wake.interval.ms": str(duration_ms(every, "--every"))} if every else dict(options)
 
 
 class _Counting:
@@ -127,6 +122,14 @@ def run_batches(
     return totals
 
 
+def start_stream(spark: Any, checkpoint: Checkpoint, options: Mapping[str, str], every: str | None, write: Any) -> Any:
+    """Start the query that passes each micro-batch to `write`. Without `every`, it ends when it has caught up."""
+    # The query has no state, and this check fails on an interrupted batch that follows `Checkpoint.move_to`.
+    spark.conf.set("spark.sql.streaming.checkUnfinishedRepartitionOnRestart", "false")
+    writer = spark.readStream.format("odradek").options(**options).load().writeStream.foreachBatch(write)
+    return (writer if every else writer.trigger(availableNow=True)).start(checkpointLocation=checkpoint.location)
+
+
 def _run_query(
     spark: Any,
     checkpoint: Checkpoint,
@@ -139,9 +142,7 @@ def _run_query(
     report, failure = f"{checkpoint.name}/{_TOTALS}", f"{checkpoint.name}/{_ERROR}"
     if is_connect(spark):
         checkpoint.files.change([], [report, failure])
-    stream = spark.readStream.format("odradek").options(**options).load()
-    writer = stream.writeStream.foreachBatch(counting).option("checkpointLocation", checkpoint.location)
-    query = (writer if every else writer.trigger(availableNow=True)).start()
+    query = start_stream(spark, checkpoint, options, every, counting)
     try:
         while not query.awaitTermination(_MEANWHILE_SECONDS):
             meanwhile()

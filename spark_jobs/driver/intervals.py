@@ -1,6 +1,10 @@
-"""The types of the jobs' options that take a duration."""
+"""The jobs' options that take a duration."""
 
 from __future__ import annotations
+
+from functools import partial
+
+import click
 
 from odradek.client.times import parse_duration
 
@@ -16,3 +20,7 @@ def interval(text: str) -> str:
 def calendar_interval(text: str) -> str:
     """Like `interval`, where Spark also takes months and years."""
     return text if "month" in text.lower() or "year" in text.lower() else interval(text)
+
+
+duration_option = partial(click.option, type=interval, metavar="DURATION", show_default=True)
+every_option = duration_option("--every", help="Keep running, and catch up at this interval, such as '1 minute'.")

@@ -23,7 +23,7 @@ from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.schemas.registry.admin import RegistryAdmin
 from odradek.spark_jobs.driver.batches import reported_errors, run_batches, with_defaults
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
-from odradek.spark_jobs.driver.intervals import interval
+from odradek.spark_jobs.driver.intervals import every_option
 from odradek.spark_jobs.driver.session import F, Files, Launch, kafka_options, say, spark_options, topic_options
 from odradek.spark_jobs.jobs.backup.archive_origins import correct_path, file_name, misplaced_topics
 from odradek.spark_jobs.jobs.backup.keeper import Keeper, complete_schemas, keep_schemas
@@ -332,12 +332,7 @@ def summary(spark: Any, path: str) -> list[dict[str, Any]]:
 @click.argument("path", callback=checked_option)
 @topic_options
 @format_option
-@click.option(
-    "--every",
-    type=interval,
-    metavar="DURATION",
-    help="Keep running, and catch up at this interval, such as '1 minute'.",
-)
+@every_option
 @click.option("--compact/--no-compact", default=True, help="Compact small files at the end of the run.")
 @kafka_options
 @registry_options

@@ -23,9 +23,15 @@ from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.reporting import plurals
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
 from odradek.spark_jobs.connector.copies import on_copies
-from odradek.spark_jobs.driver.batches import await_open_transactions, reported_errors, waking, with_defaults
+from odradek.spark_jobs.driver.batches import (
+    await_open_transactions,
+    reported_errors,
+    start_stream,
+    waking,
+    with_defaults,
+)
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
-from odradek.spark_jobs.driver.intervals import interval
+from odradek.spark_jobs.driver.intervals import every_option
 from odradek.spark_jobs.driver.session import (
     SPLITTING,
     Files,
@@ -68,7 +74,6 @@ class Mirror:
     ) -> None:
         self._spark = spark
         self._files = Files(spark, state.rstrip("/"))
-        self._state = state.rstrip("/")
         self._source, self._target = source, target
         self._prefix, self._groups = prefix, groups
         self._replication_factor = replication_factor
@@ -85,7 +90,8 @@ class Mirror:
                 raise click.ClickException(
                     "the source and the target are the same cluster; use --prefix to name the copies differently"
                 )
-        options = with_defaults({**unsplit(self._source), "includeHeaders": "true"})
+        columns = "key,value,headers,timestamp,topic,partition" + ("" if self._groups is None else ",offset")
+        options = with_defaults({**unsplit(self._source), "includeHeaders": "true", "columns": columns})
         options = waking(fit_mirror(self._spark, options, is_repeating=every is not None), every)
         read = replace(ReadOptions.parse(options, streaming=True), rollback_advice=_ROLLBACK_ADVICE)
         if not self._checkpoint.rests_at(self.table.position):
@@ -96,9 +102,7 @@ class Mirror:
                 on_copies(self.table.position, cluster, read)
         self.lacks.check()
         await_open_transactions(read, self._checkpoint.offsets())
-        stream = self._spark.readStream.format("odradek").options(**options).load()
-        writer = stream.writeStream.foreachBatch(self.write).option("checkpointLocation", f"{self._state}/{CHECKPOINT}")
-        return (writer if every else writer.trigger(availableNow=True)).start()
+        return start_stream(self._spark, self._checkpoint, options, every, self.write)
 
     def _recover(self, source: ReadOptions) -> None:
         """Find what is copied and continue after it, after a crash or without the right checkpoint."""
@@ -124,18 +128,11 @@ class Mirror:
         if begin != self.table.position or not before.items() <= self.table.target_ends.items():
             self.table.add(begin, {}, before)  # where the next run looks for copies, if this one is killed
         counted = Observation()
-        columns = [
-            "key",
-            "value",
-            "headers",
-            "timestamp",
-            "partition",
-            f.concat(f.lit(self._prefix), "topic").alias("topic"),
-        ]
         metrics = [f.count(f.lit(1)).alias("records")]
         if self._groups is not None:
             metrics.append(f.expr(tail_expression(ends)).alias("tails"))
-        chosen = frame.observe(counted, *metrics).select(*columns)
+        copied_topic = f.concat(f.lit(self._prefix), "topic")
+        chosen = frame.observe(counted, *metrics).withColumn("topic", copied_topic).drop("offset")
         chosen.write.format("odradek").mode("append").options(**{**self._target, "includeTimestamp": "true"}).save()
         after = self._target_ends(ends)
         records = int(counted.get["records"])
@@ -246,12 +243,7 @@ def run(mirror: Mirror, every: str | None) -> dict[str, Any]:
     default=BROKER_DEFAULT,
     help="Replication factor of created topics. Default: the target's default.replication.factor.",
 )
-@click.option(
-    "--every",
-    type=interval,
-    metavar="DURATION",
-    help="Keep running, and catch up at this interval, such as '10 seconds'.",
-)
+@every_option
 @kafka_options
 @spark_options
 def main(

@@ -31,7 +31,7 @@ from odradek.spark_jobs.jobs.backup.progress import CHECKPOINT, STATE, noted_liv
 from odradek.spark_jobs.jobs.backup.restored_topics import TargetTopics
 from odradek.spark_jobs.jobs.backup.tombstones import missed_tombstones, read_checks
 from odradek.spark_jobs.jobs.registry_options import registry_options
-from odradek.spark_jobs.jobs.sizing import fit_shuffle, local_bytes, open_fitted
+from odradek.spark_jobs.jobs.sizing import fit_shuffle, fitted_arrow, local_bytes, open_fitted
 from odradek.spark_jobs.options.connection import connection_options, open_cluster
 from odradek.spark_jobs.options.read import Partition, ReadOptions
 from odradek.spark_jobs.tables.formats.delta import LIFE
@@ -74,10 +74,8 @@ def run(
     counts = {row[0]: row[1] + 1 for row in frame.groupBy("topic").max("partition").collect()}
     partitions = _partition_counts(counts, Checkpoint(archive.files, CHECKPOINT), catalog)
     selected = list(partitions) if topics is None else _select_topics(topics, partitions)
-    if topics is not None:
-        frame = frame.where(frame.topic.isin(selected))
-    if where is not None:
-        frame = frame.where(where)
+    frame = frame if topics is None else frame.where(frame.topic.isin(selected))
+    frame = frame if where is None else frame.where(where)
     by_source, extents = _measure(frame, keep_partitions)
     # A topic without records is restored too, unless only records are asked for.
     sources = set(extents) if where or (target and len(selected) > 1) else set(selected)
@@ -111,8 +109,9 @@ def run(
             say(nothing)
             return {"records": 0} | ({"not_restored": refused} if refused else {})
         _say_what_stays(set(names.values()), own, filled)
-        ordered = _in_order(frame, by_key=bool(lives) and not keep_partitions)
-        result = _write(ordered, sink_options, wanted, target, keep_partitions, verify) if wanted else {"records": 0}
+        rows = _in_order(frame, by_key=bool(lives) and not keep_partitions)
+        with fitted_arrow(frame.sparkSession, max((each.largest_bytes for each in extents.values()), default=0)):
+            result = _write(rows, sink_options, wanted, target, keep_partitions, verify) if wanted else {"records": 0}
         if not result.get("mismatches"):
             for name, new in unmerged.items():
                 if new in own and (new in plan.unfinished or catalog[name].settings is None):
@@ -178,8 +177,8 @@ def _in_use(frame: Any, server: Mapping[str, str], topics: Collection[str]) -> s
 
 def _identities(spark: Any, server: Mapping[str, str], topics: Collection[str]) -> Any:
     """Return the topic and a hash of each record that these topics have."""
-    present = spark.read.format("odradek").options(**server, subscribe=",".join(topics)).load()
-    return present.selectExpr("topic", _IDENTITY)
+    reader = spark.read.format("odradek").options(**server, columns="topic,key,value,timestamp")
+    return reader.load(subscribe=",".join(topics)).selectExpr("topic", _IDENTITY)
 
 
 def _write(
@@ -350,6 +349,7 @@ def _written(
         starts.setdefault(topic, {})[str(partition)] = before.get((topic, partition), 0)
         ends.setdefault(topic, {})[str(partition)] = end
     options = {"startingOffsets": json.dumps(starts), "endingOffsets": json.dumps(ends), "includeHeaders": "true"}
+    options["columns"] = "key,value,headers,timestamp,topic,partition"
     return spark.read.format("odradek").options(**server, **options, **_UNCOMMITTED, subscribe=",".join(starts)).load()
 
 

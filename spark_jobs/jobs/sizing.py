@@ -7,7 +7,8 @@ seconds is the JVM's, compiling and collecting what will not run again.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import contextlib
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -28,9 +29,10 @@ SHORT_BYTES = 512 * 1024 * 1024
 _BATCH_OFFSETS = 250_000
 _BATCHES_IN_HEAP = 16
 _CONNECT_CORES = 4  # assumed, since the server does not tell
+_ARROW_BYTES, _ARROW_ROWS = (f"spark.sql.execution.arrow.max{each}PerBatch" for each in ("Bytes", "Records"))
 # Spark and Parquet count in rows, and assume small ones. A record can have megabytes, even after a million small ones.
 _FOR_LARGE_RECORDS = {
-    "spark.sql.execution.arrow.maxBytesPerBatch": str(4 * 1024 * 1024),  # what a task sends to Python at a time
+    _ARROW_BYTES: str(4 * 1024 * 1024),  # what a task sends to Python at a time
     "spark.sql.parquet.columnarReaderBatchSize": "32",  # the rows that are read at a time
     "parquet.page.size.row.check.min": "1",  # the rows that are written before the size of a page is checked
     "parquet.page.size.row.check.max": "32",
@@ -56,6 +58,21 @@ def fit_records(spark: Any) -> None:
     for key, value in _FOR_LARGE_RECORDS.items():
         if not any(spark.conf.get(each, None) for each in (key, f"spark.hadoop.{key}")):
             spark.conf.set(key, value)
+
+
+@contextlib.contextmanager
+def fitted_arrow(spark: Any, largest_bytes: int) -> Iterator[None]:
+    """Lift the job's limit on an Arrow batch's bytes, if no record is larger than this and the limit on rows suffices.
+
+    Under any limit but the largest integer, the JVM adds up the sizes of all columns after each row.
+    """
+    limit = spark.conf.get(_ARROW_BYTES)
+    if limit == _FOR_LARGE_RECORDS[_ARROW_BYTES] and 0 < largest_bytes * int(spark.conf.get(_ARROW_ROWS)) <= TASK_BYTES:
+        spark.conf.set(_ARROW_BYTES, str(2**31 - 1))
+    try:
+        yield
+    finally:
+        spark.conf.set(_ARROW_BYTES, limit)
 
 
 def fit_batches(spark: Any, options: ReadOptions) -> ReadOptions:

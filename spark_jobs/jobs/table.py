@@ -21,7 +21,7 @@ from odradek.network.inputs.text_files import read_text
 from odradek.platform import needs_extra
 from odradek.spark_jobs.driver.batches import reported_errors, waking, with_defaults
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
-from odradek.spark_jobs.driver.intervals import interval
+from odradek.spark_jobs.driver.intervals import every_option
 from odradek.spark_jobs.driver.session import Files, Launch, kafka_options, pairs, spark_options, topic_options
 from odradek.spark_jobs.jobs.archive import TABLE_STATE
 from odradek.spark_jobs.jobs.backup.progress import STATE
@@ -285,12 +285,7 @@ def _values(
     metavar="TOPIC",
     help="Topic for rejected records. Default: stop at the first rejected record.",
 )
-@click.option(
-    "--every",
-    type=interval,
-    metavar="DURATION",
-    help="Keep running, and catch up at this interval, such as '1 minute'.",
-)
+@every_option
 @click.option("--compact/--no-compact", default=True, help="Compact small files at the end and every 100 batches.")
 @click.option(
     "--retention",

@@ -14,11 +14,11 @@ from odradek.network.inputs.directories import checked_option
 from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.spark_jobs.driver.batches import await_open_transactions, waking
 from odradek.spark_jobs.driver.checkpoint import Checkpoint
-from odradek.spark_jobs.driver.intervals import calendar_interval, interval
+from odradek.spark_jobs.driver.intervals import calendar_interval, duration_option
 from odradek.spark_jobs.driver.session import Files, Launch, kafka_options, say, spark_options
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.options.connection import connection_options
-from odradek.spark_jobs.options.read import ReadOptions
+from odradek.spark_jobs.options.read import ReadOptions, columns_of
 
 _CLOCK_SKEW = "INTERVAL 1 MINUTE"
 """A timestamp that is at most this far ahead counts as the present. Otherwise a fast clock would close no window."""
@@ -30,7 +30,8 @@ def counts(
     """The streaming frame of counts, ready for the sink. ``by`` is an SQL expression over the source's columns."""
     from pyspark.sql import functions as f
 
-    stream = spark.readStream.format("odradek").options(**source_options).load()
+    used = (name for name in columns_of(source_options) if name.lower() in f"timestamp {by.lower()}" or "*" in by)
+    stream = spark.readStream.format("odradek").options(**source_options).option("columns", ",".join(used)).load()
     records = _with_watermark(stream.selectExpr("timestamp", f"cast({by} as string) as counted"), watermark)
     grouped = records.groupBy(f.window("timestamp", window, slide), "counted").count()
     iso = "yyyy-MM-dd'T'HH:mm:ss.SSS'Z'"
@@ -77,33 +78,12 @@ def start(frame: Any, sink_options: dict[str, str], *, mode: str, checkpoint: st
     callback=checked_option,
     help="Checkpoint directory for the query's offsets and state.",
 )
-@click.option(
-    "--window", type=interval, metavar="DURATION", default="1 minute", show_default=True, help="Window duration."
-)
-@click.option(
-    "--slide",
-    type=interval,
-    metavar="DURATION",
-    help="Interval between the starts of sliding windows. Default: tumbling windows.",
-)
-@click.option(
-    "--watermark",
-    type=calendar_interval,
-    metavar="DURATION",
-    default="5 minutes",
-    show_default=True,
-    help="Maximum lateness of a record, in event time.",
-)
+@duration_option("--window", default="1 minute", help="Window duration.")
+@duration_option("--slide", help="Interval between the starts of sliding windows. Default: tumbling windows.")
+@duration_option("--watermark", type=calendar_interval, default="5 minutes", help="Maximum lateness, in event time.")
 @click.option("--by", default="key", show_default=True, help="SQL expression to group the records by.")
 @click.option("--mode", type=click.Choice(["update", "append"]), default="update", show_default=True)
-@click.option(
-    "--every",
-    type=interval,
-    metavar="DURATION",
-    default="10 seconds",
-    show_default=True,
-    help="Catch up at this interval.",
-)
+@duration_option("--every", default="10 seconds", help="Catch up at this interval.")
 @click.option("--once", is_flag=True, help="Count the available records and exit.")
 @kafka_options
 @spark_options

@@ -129,7 +129,6 @@ class ReadOptions:
     starting: Limit
     ending: Limit
     timestamp_strategy: str
-    include_headers: bool
     columns: tuple[str, ...]
     fail_on_data_loss: bool
     min_partitions: int | None
@@ -174,8 +173,6 @@ class ReadOptions:
         ending = _limit(given, "ending", Edge.LATEST)
         if not streaming:
             _check_batch_limits(starting, ending)
-        strategy = _timestamp_strategy(given)
-        include_headers = flag(given, "includeHeaders", False)
         store = _store_options(given)
         return cls(
             bootstrap_servers=_bootstrap(given, store is not None and not streaming and starting is not Edge.GROUP),
@@ -183,9 +180,8 @@ class ReadOptions:
             subscription=subscription(given),
             starting=starting,
             ending=ending,
-            timestamp_strategy=strategy,
-            include_headers=include_headers,
-            columns=read_columns(given, include_headers),
+            timestamp_strategy=_timestamp_strategy(given),
+            columns=columns_of(given),
             fail_on_data_loss=flag(given, "failOnDataLoss", True),
             min_partitions=positive(given, "minPartitions"),
             max_records_per_partition=positive(given, "maxRecordsPerPartition"),
@@ -390,9 +386,10 @@ def reads_committed(given: Mapping[str, str]) -> bool:
     return level == "read_committed"
 
 
-def read_columns(given: Mapping[str, str], include_headers: bool) -> tuple[str, ...]:
+def columns_of(options: Mapping[str, str]) -> tuple[str, ...]:
     """The columns of a read: all, or those of the option ``columns``. Raises OptionError."""
-    available = (*ALL_COLUMNS, "headers") if include_headers else ALL_COLUMNS
+    given = {name.lower(): value for name, value in options.items()}
+    available = (*ALL_COLUMNS, "headers") if flag(given, "includeHeaders", False) else ALL_COLUMNS
     text = given.get("columns")
     if text is None:
         return available
@@ -402,12 +399,6 @@ def read_columns(given: Mapping[str, str], include_headers: bool) -> tuple[str, 
     if unknown or not wanted:
         raise OptionError(f"option columns is {text!r}; choose from {', '.join(available)}")
     return tuple(dict.fromkeys(by_name[name] for name in wanted))
-
-
-def columns_of(options: Mapping[str, str]) -> tuple[str, ...]:
-    """The columns of a read with these options. Raises OptionError."""
-    given = {name.lower(): value for name, value in options.items()}
-    return read_columns(given, flag(given, "includeHeaders", False))
 
 
 def flag(given: Mapping[str, str], name: str, default: bool) -> bool:

@@ -4,7 +4,10 @@ import shutil
 
 import pytest
 
+from odradek.client.admin.origins import write_origin
+from odradek.network.protocol.origin_tags import ORIGINAL, Closed
 from odradek.spark_jobs.connector.cluster import ClusterMetadata
+from odradek.spark_jobs.connector.reading.batch import OdradekReader
 from odradek.spark_jobs.jobs import archive, mirror, restore
 from tests.spark import connector
 from tests.spark.test_archive_restore import invoke
@@ -45,6 +48,16 @@ def test_a_stream(spark, cluster, tmp_path):
         read(ahead, **{"odradek.group.id": topic})
     assert committed(cluster, topic) == {}
     assert read(ahead, failOnDataLoss="false") == list(range(7, 17))
+
+
+def test_a_query_that_still_names_the_cluster_of_a_closed_topic(cluster, caplog):
+    topic = make_topic(cluster, 1)
+    fill(cluster, topic, 5, 1)
+    with cluster.client() as client:
+        write_origin(client, topic, Closed(ORIGINAL, bytes(range(16))))
+    given = {"kafka.bootstrap.servers": cluster.bootstrap, "subscribe": topic}
+    OdradekReader(given).partitions()
+    assert f"topic {topic} was closed by a switch" in caplog.text
 
 
 def test_a_checkpoint_of_the_connector(spark, cluster, tmp_path):

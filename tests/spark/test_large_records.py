@@ -11,6 +11,7 @@ from deltalake import DeltaTable
 
 import odradek
 from tests.spark.table_driver import jar_environment
+from tests.spark.test_byte_limit import mixed
 
 SMALL, LARGE, LARGE_BYTES = 300, 2000, 250_000
 
@@ -53,12 +54,26 @@ def test_large_records_are_kept_in_a_table(tmp_path, count, size, is_json):
     assert sorted(offsets.to_pylist()) == list(range(len(sizes)))
 
 
+@pytest.mark.timeout(900)
+def test_rare_large_records_are_kept_in_a_table(tmp_path):
+    """One record in a hundred is large, and a run of large ones lies among small ones. Each has half of the heap."""
+    run = [200] * 61_234 + [LARGE_BYTES] * LARGE + [200] * 38_766
+    topics = {"mixed": mixed(0, 50_000, 0.01, 1_000_000), "run": run}
+    with odradek.Cluster() as cluster:
+        for topic, sizes in topics.items():
+            cluster.create_topic(topic)
+            produce(cluster, topic, map(os.urandom, sizes))
+        result = run_job(cluster, "table", tmp_path, "--format", "delta", "--topics", "mixed,run", "--no-compact")
+    assert result["records"] == sum(map(len, topics.values()))
+    assert result["batches"] < 25
+
+
 def test_large_records_are_archived_and_restored(tmp_path):
     """The small records come first, because Parquet's writer estimates from them when a page will be full."""
     with odradek.Cluster() as cluster:
         cluster.create_topic("scans")
         produce(cluster, "scans", map(os.urandom, [10] * SMALL + [LARGE_BYTES] * LARGE))
-        (partition,) = run_job(cluster, "archive", tmp_path, "--topics", "scans")["partitions"]
-        assert partition["records"] == SMALL + LARGE
+        result = run_job(cluster, "archive", tmp_path, "--topics", "scans")
+        assert (result["batches"], result["partitions"][0]["records"]) == (1, SMALL + LARGE)
         cluster.delete_topic("scans")
         assert run_job(cluster, "restore", tmp_path) == {"records": SMALL + LARGE, "mismatches": []}

@@ -10,10 +10,12 @@ import pytest
 from confluent_kafka import Producer
 from pyspark.sql.functions import expr
 
-from odradek.spark_jobs.connector.patches.stream_start import check_streams_at_start
+from odradek.spark_jobs.options.checks import OptionError
+from tests.spark import connector
 from tests.spark.test_stream import run_available_now, stream
-from tests.spark.topics import make_topic
+from tests.spark.topics import make_topic, reader
 from tests.support.cluster import Cluster
+from tests.support.polling import eventually
 
 START = 1_700_000_000_000
 ROCKSDB = "org.apache.spark.sql.execution.streaming.state.RocksDBStateStoreProvider"
@@ -84,21 +86,25 @@ def test_transform_with_state(spark: Any, cluster: Cluster, tmp_path: Path) -> N
         spark.conf.unset("spark.sql.streaming.stateStore.providerClass")
 
 
-@pytest.mark.parametrize("trigger", [{"continuous": "1 second"}, {"realTime": "5 seconds"}])
-def test_triggers_that_need_a_source_in_the_jvm_say_so(
-    spark: Any, cluster: Cluster, tmp_path: Path, trigger: dict[str, Any]
-) -> None:
-    check_streams_at_start()  # as after any typed write in this process
-    frame = stream(spark, cluster, make_topic(cluster, 1), startingOffsets="earliest").select("value")
-    writer = frame.writeStream.format("odradek").option("kafka.bootstrap.servers", cluster.bootstrap)
-    writer = writer.option("topic", make_topic(cluster, 1)).option("checkpointLocation", str(tmp_path))
+@pytest.mark.parametrize("trigger", [{"continuous": "1 second"}, {"realTime": "5 seconds"}], ids=str)
+def test_triggers_that_need_the_jvm_are_sent_to_the_connector(spark, cluster, tmp_path, trigger):
+    connector.require()
+    topic, output = make_topic(cluster, 1), make_topic(cluster, 1)
+    produce(cluster, topic, "a")
 
-    def run() -> None:
-        query = writer.trigger(**trigger).outputMode("update" if "realTime" in trigger else "append").start()
-        try:
-            query.awaitTermination(60)
-        finally:
-            query.stop()
+    def start(source, sink):
+        server = {"kafka.bootstrap.servers": cluster.bootstrap}
+        records = spark.readStream.format(source).load(**server, subscribe=topic, startingOffsets="earliest")
+        writer = records.select("value").writeStream.format(sink).trigger(**trigger)
+        writer = writer.outputMode("update" if "realTime" in trigger else "append")
+        return writer.start(**server, topic=output, checkpointLocation=str(tmp_path / f"{source}-{sink}"))
 
-    with pytest.raises(Exception, match=r"(?i)continuous|real-?time"):
-        run()
+    for formats in [("odradek", "kafka"), ("kafka", "odradek")]:
+        with pytest.raises(OptionError, match=r'Use Spark\'s connector, format\("kafka"\)'):
+            start(*formats)
+    query = start("kafka", "kafka")
+    try:
+        eventually(lambda: query.exception() or reader(spark, cluster, output).count(), "the copied record")
+        assert query.exception() is None
+    finally:
+        query.stop()

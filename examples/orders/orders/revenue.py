@@ -48,6 +48,7 @@ def revenue(spark: SparkSession, topics: Topics) -> DataFrame:
         "kafka.bootstrap.servers": topics.servers,
         "subscribe": topics.accepted,
         "startingOffsets": "earliest",
+        "columns": "value",
         "odradek.records.per.task": "10000",
     }
     records = spark.readStream.format("odradek").options(**source).load()

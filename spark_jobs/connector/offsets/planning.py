@@ -7,6 +7,7 @@ Offsets are kept as ``{(topic, partition): offset}``; the JSON form, in checkpoi
 from __future__ import annotations
 
 import heapq
+import itertools
 import math
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -92,12 +93,12 @@ def split(ranges: Iterable[Range], min_partitions: int | None, max_records: int 
 
 
 def open_ended(parts: Sequence[Range]) -> list[Range]:
-    """The result of :func:`split`, with the first part of each partition from offset 0 and the last without an end."""
-    places = [None, *((part.topic, part.partition) for part in parts), None]
-    return [
-        Range(part.topic, part.partition, part.start if before == place else 0, part.end if after == place else NO_END)
-        for part, before, place, after in zip(parts, places, places[1:], places[2:], strict=False)
-    ]
+    """Stretch the result of :func:`split`, so that the parts of each partition cover all offsets from 0 on."""
+    shares = []
+    for place, group in itertools.groupby(parts, key=lambda part: part.place):
+        borders = [0, *[part.start for part in group][1:], NO_END]
+        shares += [Range(*place, start, end) for start, end in itertools.pairwise(borders)]
+    return shares
 
 
 def _divide(r: Range, count: int) -> list[Range]:

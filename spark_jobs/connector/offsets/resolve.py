@@ -69,6 +69,14 @@ def named_in(limit: Limit, partitions: Iterable[Partition]) -> list[Partition]:
     return list(partitions)
 
 
+def resolve_start(
+    metadata: TopicMetadata, partitions: list[Partition], options: ReadOptions, *, subset: bool = False
+) -> dict[Partition, int]:
+    """Resolve a query's starting options."""
+    limit, strategy, reset = options.starting, options.timestamp_strategy, options.group_reset
+    return resolve(metadata, partitions, limit, ending=False, strategy=strategy, group_reset=reset, subset=subset)
+
+
 def resolve(
     metadata: TopicMetadata,
     partitions: list[Partition],

@@ -32,6 +32,10 @@ _UPDATE_MODE = (
     'batch.write.format("odradek").options(**options).mode("append").save()). '
     "If the batches are small, also set odradek.records.per.task on the source"
 )
+_JVM_TRIGGERS = (
+    "Spark does not support the continuous and real-time triggers for Python formats, such as odradek. Use Spark's "
+    'connector, format("kafka"), which works with Odradek\'s brokers'
+)
 _LATE_WINDOWS = (
     "windows come a run late: before Spark 4.2, an availableNow query on the format odradek ends after one batch, so "
     "only its next run writes what the new watermark has closed. Use Spark 4.2 or newer, or the connector, "
@@ -50,12 +54,13 @@ def _checked(call: Call) -> Iterator[None]:
     writer = Builder(call)
     trigger = str(writer.setting("trigger"))
     mode = str(call.argument("outputMode") or writer.setting("outputMode")).lower()
-    # The real-time trigger needs this mode, and the advice would not help it. Spark refuses the trigger itself.
-    if mode == "update" and writer.format() == FORMAT and "RealTime" not in trigger:
-        raise OptionError(_UPDATE_MODE)
     frame = writer.setting("ds")
     plan = frame.queryExecution().analyzed()
     sources = [leaf for leaf in items(plan.collectLeaves()) if _is_ours(leaf)]
+    if trigger.startswith(("Continuous", "RealTime")) and (sources or writer.format() == FORMAT):
+        raise OptionError(_JVM_TRIGGERS)
+    if mode == "update" and writer.format() == FORMAT:
+        raise OptionError(_UPDATE_MODE)
     is_repeating = trigger.startswith("ProcessingTimeTrigger")
     limited = [each.table() for each in sources if _is_limited(dict(each.extraOptions()), is_repeating)]
     if HAS_ADMISSION_CONTROL or not sources:

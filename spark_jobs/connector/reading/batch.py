@@ -17,7 +17,8 @@ from typing import TYPE_CHECKING
 from odradek.spark_jobs.connector.cluster import ClusterMetadata, data_loss_reporter, metadata_of_task
 from odradek.spark_jobs.connector.offsets.open_transactions import warn_of
 from odradek.spark_jobs.connector.offsets.planning import NO_END, Offsets, Range, open_ended
-from odradek.spark_jobs.connector.offsets.resolve import TopicMetadata, latest, resolve
+from odradek.spark_jobs.connector.offsets.resolve import TopicMetadata, latest, resolve, resolve_start
+from odradek.spark_jobs.connector.origins import Origins
 from odradek.spark_jobs.connector.reading.packing import packed, unpacked
 from odradek.spark_jobs.connector.reading.pushdown import FilteredReader
 from odradek.spark_jobs.connector.reading.row_filter import RowFilter
@@ -27,6 +28,7 @@ from odradek.spark_jobs.options.read import ByOffset, Partition, ReadOptions
 from odradek.spark_jobs.spark_versions import InputPartition
 from odradek.spark_jobs.workers.contact import Contact
 from odradek.spark_jobs.workers.task import task as worker_task
+from odradek.timer.clock import SystemClock
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -67,13 +69,17 @@ class OdradekReader(FilteredReader):
         with _metadata(options) as metadata:
             ranges = self._bounds.narrow(plan_batch(metadata, options, on_stop=stops.update), metadata)
             parts = divided(metadata, options, ranges)
+            if isinstance(metadata, ClusterMetadata):
+                origins = Origins(metadata, SystemClock())
+                origins.refresh({each.topic for each in ranges})
+                origins.report_closed()
         shares = open_ended(parts)
-        planned = frozenset((share.topic, share.partition) for share in shares)
+        planned = frozenset(share.place for share in shares)
         each = [BatchTask(shares[0] if shares else None, planned), *map(BatchTask, shares[1:])]
         self._warn({}, stops)
         each[0].told = stops
         for task, share in zip(each[1:], shares[1:], strict=True):
-            task.told = {place: stops[place] for place in stops.keys() & {(share.topic, share.partition)}}
+            task.told = {place: stops[place] for place in stops.keys() & {share.place}}
         return packed(each, [part.size for part in parts] or [0], options)
 
     def _warn(self, told: Offsets, stops: Offsets) -> None:
@@ -113,13 +119,13 @@ def ranges_of_task(
     """What a task reads now: its own share, then the unplanned partitions. Raises as `plan_batch` does."""
     share = task.share
     # A deleted topic is no longer part of a pattern; where it is named, the first task fails below.
-    if share is not None and not metadata.missing([(share.topic, share.partition)], {}):
+    if share is not None and not metadata.missing([share.place], {}):
         is_last = share.end == NO_END
-        (whole,) = plan_batch(metadata, options, [(share.topic, share.partition)], on_stop if is_last else None)
+        (whole,) = plan_batch(metadata, options, [share.place], on_stop if is_last else None)
         yield [Range(share.topic, share.partition, max(share.start, whole.start), min(share.end, whole.end))]
     if task.planned is not None:
         ranges = plan_batch(metadata, options, on_stop=on_stop and partial(_of_others, task.planned, on_stop))
-        yield [each for each in ranges if (each.topic, each.partition) not in task.planned]
+        yield [each for each in ranges if each.place not in task.planned]
 
 
 def _of_others(planned: frozenset[Partition], on_stop: OnStop, stops: Offsets) -> None:
@@ -137,15 +143,7 @@ def plan_batch(
     """
     subset = only is not None
     partitions = metadata.partitions(options) if only is None else only
-    starts = resolve(
-        metadata,
-        partitions,
-        options.starting,
-        ending=False,
-        strategy=options.timestamp_strategy,
-        group_reset=options.group_reset,
-        subset=subset,
-    )
+    starts = resolve_start(metadata, partitions, options, subset=subset)
     ends = resolve(metadata, partitions, options.ending, ending=True, subset=subset)
     for (topic, partition), start in starts.items():
         if start > (end := ends[topic, partition]):

@@ -24,8 +24,9 @@ from odradek.spark_jobs.connector.offsets.planning import (
     to_json,
 )
 from odradek.spark_jobs.connector.offsets.position import INITIAL, Position
-from odradek.spark_jobs.connector.offsets.resolve import earliest, latest, named_in, resolve
+from odradek.spark_jobs.connector.offsets.resolve import earliest, latest, named_in, resolve, resolve_start
 from odradek.spark_jobs.connector.offsets.sizes import ByteLimit, SampleSource
+from odradek.spark_jobs.connector.origins import Origins
 from odradek.spark_jobs.connector.reading.packing import DRIVER_TIMEOUT_MS, PackingHint, is_for_driver, read_on_driver
 from odradek.spark_jobs.connector.reading.tasks import read_range, tasks
 from odradek.spark_jobs.options.read import EARLIEST, LATEST, ByOffset, Edge, Partition, ReadOptions, StreamBounds
@@ -35,9 +36,7 @@ from odradek.spark_jobs.spark_versions import (
     InputPartition,
     ReadAllAvailable,
     ReadLimit,
-    ReadMaxBytes,
     ReadMaxRows,
-    ReadMinRows,
     SupportsTriggerAvailableNow,
     check_rate_limits,
     simple_reader_class,
@@ -47,7 +46,6 @@ from odradek.timer.clock import Clock, SystemClock, pause
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from odradek.network.protocol.origin_tags import Origin
     from odradek.spark_jobs.connector.offsets.group_offsets import GroupCommits
 
 logger = logging.getLogger("spark_jobs.connector.reading.stream")
@@ -65,7 +63,7 @@ class StreamMetadata(CopyMetadata, SampleSource, Protocol):
 class StreamPlanner:
     """The decisions of a stream, without Spark: testable with a made-up cluster and clock."""
 
-    def __init__(self, options: ReadOptions, metadata: StreamMetadata, clock: Clock) -> None:
+    def __init__(self, options: ReadOptions, metadata: StreamMetadata, clock: Clock, *, is_batch: bool = False) -> None:
         self._options = options
         self._metadata = metadata
         self._clock = clock
@@ -80,7 +78,8 @@ class StreamPlanner:
         self._may_leave_topics = options.subscription.pattern is not None and not options.fail_on_deleted_topics
         limit = options.max_bytes_per_trigger
         self._bytes = ByteLimit(limit, metadata, options.min_bytes_per_partition) if limit else None
-        self._origins: dict[bytes, Origin | None] = {}
+        self._origins = Origins(metadata, clock)
+        self._fails_when_closed = options.fail_on_data_loss and not is_batch
         self.last_known: dict[Partition, int] = {}
 
     def prepare_available_now(self) -> None:
@@ -101,8 +100,12 @@ class StreamPlanner:
         end = self._end_after(stored)
         begin = self.on_copies(stored)
         valid = begin.offsets_valid_in(end)
+        topics = {topic for topic, _ in end.offsets}
+        finished = topics - {each[0] for each, at in end.offsets.items() if at > valid.get(each, 0)}
+        new = self._origins.refresh(topics, is_idle=bool(finished))
+        self._origins.report_closed(finished if self._fails_when_closed else (), self._report)
         if not self._options.track_topic_ids:
-            warn_of_untracked({} if is_first else valid, self._new_origins(end))
+            warn_of_untracked({} if is_first else valid, new)
         offsets = end.offsets
         if not isinstance(limit, ReadAllAvailable):
             if self._must_wait(valid, offsets):
@@ -132,16 +135,7 @@ class StreamPlanner:
 
     def _initial(self) -> Position:
         partitions = self._metadata.partitions(self._options)
-        options = self._options
-        offsets = resolve(
-            self._metadata,
-            partitions,
-            options.starting,
-            ending=False,
-            strategy=options.timestamp_strategy,
-            group_reset=options.group_reset,
-        )
-        return Position(offsets, self._topic_ids(partitions))
+        return Position(resolve_start(self._metadata, partitions, self._options), self._topic_ids(partitions))
 
     def _latest(self, begin: Position) -> Position:
         """The readable ends. A partition stays at `begin` while that lies inside an open transaction."""
@@ -210,27 +204,11 @@ class StreamPlanner:
         new = [partition for partition in end.offsets if partition not in begin]
         since = earliest(self._metadata, new, tolerate_missing=True) if new else {}
         # The offsets of a gap would fill one empty batch after another.
-        starts = past_gaps({**since, **begin}, self._known_origins(end))
+        starts = past_gaps({**since, **begin}, self._origins.known)
         ranges = [Range(*each, starts.get(each, last), last) for each, last in end.offsets.items()]
-        if self._bytes is not None:
-            ends = self._bytes.ends(ranges, self._metadata.topic_ids({each.topic for each in ranges}), maximum)
-        else:
-            ends = rate_limit(maximum or NO_END, ranges)
+        ids = self._metadata.topic_ids({each.topic for each in ranges})
+        ends = self._bytes.ends(ranges, ids, maximum) if self._bytes else rate_limit(maximum or NO_END, ranges)
         return {each.place: ends.get(each, each.end) for each in ranges}
-
-    def _new_origins(self, end: Position) -> dict[str, Origin]:
-        """Look up the origins of those topics that this run has not yet seen open."""
-        ids = self._metadata.topic_ids({topic for topic, _ in end.offsets})
-        new = [topic for topic, each in ids.items() if each not in self._origins]
-        found = self._metadata.origins(new) if new else {}
-        filling = {topic for topic, origin in found.items() if origin.is_filling}
-        self._origins |= {ids[topic]: found.get(topic) for topic in new if topic not in filling}
-        return found
-
-    def _known_origins(self, end: Position) -> dict[str, Origin]:
-        self._new_origins(end)
-        ids = self._metadata.topic_ids({topic for topic, _ in end.offsets})
-        return {topic: origin for topic, each in ids.items() if (origin := self._origins.get(each))}
 
     def ranges(self, start: OffsetJson, end: OffsetJson) -> list[Range]:
         """What a batch reads. New partitions begin at their earliest offset, whatever startingOffsets said."""
@@ -346,13 +324,10 @@ class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
         return self.planner.initial_offset()
 
     def getDefaultReadLimit(self) -> ReadLimit:
-        if self._options.min_offsets_per_trigger is not None:
-            return ReadMinRows(self._options.min_offsets_per_trigger)
-        if self._options.max_offsets_per_trigger is not None:
-            return ReadMaxRows(self._options.max_offsets_per_trigger)
-        if self._options.max_bytes_per_trigger is not None:
-            return ReadMaxBytes(self._options.max_bytes_per_trigger)
-        return ReadAllAvailable()
+        """Spark only hands this back, or ReadAllAvailable for the trigger `once`. The options have the limits."""
+        options = self._options
+        is_limited = options.min_offsets_per_trigger or options.max_offsets_per_trigger or options.max_bytes_per_trigger
+        return ReadMaxRows(options.max_offsets_per_trigger or NO_END) if is_limited else ReadAllAvailable()
 
     def prepareForTriggerAvailableNow(self) -> None:
         self.planner.prepare_available_now()
@@ -386,7 +361,7 @@ class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
         planned = tasks(self._metadata, self._options, ranges, self.planner.on_copies(Position.parse(end)).topic_ids)
         # A batch that an earlier run has planned may have to wait for a transaction, which only a task may do.
         known = self.planner.last_known
-        if is_for_driver(planned) and all(each.end <= known.get((each.topic, each.partition), 0) for each in ranges):
+        if is_for_driver(planned) and all(each.end <= known.get(each.place, 0) for each in ranges):
             timeout_ms = min(self._options.poll_timeout_ms, DRIVER_TIMEOUT_MS)
             options = dataclasses.replace(self._options, poll_timeout_ms=timeout_ms)
             self._rows = read_on_driver(read_range(options, planned[0]))

@@ -31,10 +31,12 @@ if TYPE_CHECKING:
     from odradek.network.client.cluster_metadata import BrokerAddress
     from odradek.spark_jobs.connector.cluster import ClusterMetadata
     from odradek.spark_jobs.connector.fetcher import RecordSet
-    from odradek.spark_jobs.connector.reading.row_filter import RowFilter
     from odradek.spark_jobs.connector.remote.without_brokers import WithoutBrokers
 
 logger = logging.getLogger("spark_jobs.connector.reading.tasks")
+
+_FEW_TASKS = 16
+"""A range with more tasks than this is worth the request that finds the gap of a copy."""
 
 _TYPES = {
     "key": BinaryType(),
@@ -88,6 +90,11 @@ def tasks(
 
 def divided(metadata: ClusterMetadata | WithoutBrokers, options: ReadOptions, ranges: list[Range]) -> list[Range]:
     """The ranges that one task each reads."""
+    most = options.max_records_per_partition
+    if most and (wide := {each.topic for each in ranges if each.size > _FEW_TASKS * most}):
+        from odradek.spark_jobs.connector.copies import around_gaps
+
+        ranges = [each for each in around_gaps(ranges, metadata.origins(wide)) if each.size]
     if options.store is not None:
         from odradek.spark_jobs.connector.remote.reading import split_uploaded
 
@@ -95,10 +102,8 @@ def divided(metadata: ClusterMetadata | WithoutBrokers, options: ReadOptions, ra
     return split(ranges, options.min_partitions, options.max_records_per_partition)
 
 
-def read_range(
-    options: ReadOptions, task: InputPartition, row_filter: RowFilter | None = None
-) -> Generator[pa.RecordBatch, None, None]:
-    """Fetch and decode the ranges of a task, and give the rows that the filter lets pass."""
+def read_range(options: ReadOptions, task: InputPartition) -> Generator[pa.RecordBatch, None, None]:
+    """Fetch and decode the ranges of a task."""
     parts = [each for each in unpacked(task) if isinstance(each, RangePartition)]
     if not parts:  # Spark makes a task of its own where there is nothing to read
         freeze_imports()
@@ -110,8 +115,7 @@ def read_range(
     Contact(options.bootstrap_servers).set()  # the driver has planned this task
     with worker_task(), metadata_of_task(options) as cluster:
         for part in parts:
-            batches = fetch_rows(cluster, options, part)
-            yield from batches if row_filter is None else row_filter.apply(batches)
+            yield from fetch_rows(cluster, options, part)
 
 
 def fetch_rows(

@@ -166,6 +166,12 @@ SOURCE = [
         "Delay between retries of an offset lookup, in ms. Odradek waits at least 100 ms.",
     ),
     needless(
+        "partition.metadata.cache.ttl.ms",
+        "RS",
+        "-1",
+        "the source looks up its partitions for each batch, in one request",
+    ),
+    needless(
         "groupIdPrefix",
         "RS",
         "no group",
@@ -308,8 +314,8 @@ SOURCE = [
         "kafka.max.partition.fetch.bytes",
         "RS",
         "8388608",
-        "Maximum number of bytes fetched from one partition per request. Odradek's default is larger because "
-        "large responses decode faster. A task uses a few times this much memory.",
+        "Maximum number of bytes fetched from one partition per request. A task asks only for what it expects "
+        "to need, and uses a few times that much memory. Large responses decode faster.",
         connector="1048576",
     ),
     same(

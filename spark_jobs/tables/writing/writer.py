@@ -37,7 +37,7 @@ _BATCHES = "batches"
 
 @dataclass
 class BatchWriter:
-    """The function that writes each micro-batch. It holds no session, so Spark Connect can send it to the server."""
+    """Writes each micro-batch of a table."""
 
     open_table: Callable[[Any], Table]
     path: str
@@ -63,12 +63,6 @@ class BatchWriter:
                 table.commit_marked(head, note.position, note.state)
             checkpoint.move_to(note.position)
         return note.position
-
-    def __call__(self, frame: Any, batch_id: int) -> dict[str, int]:
-        """Write a micro-batch of the streaming query that has the checkpoint."""
-        checkpoint = Checkpoint(Files(frame.sparkSession, self.path), self.checkpoint)
-        previous = checkpoint.position(batch_id - 1) if batch_id else None
-        return self.write_between(frame, previous, checkpoint.position(batch_id))
 
     def write_between(self, frame: Any, previous: Position | None, end: Position) -> dict[str, int]:
         """Write the records from ``previous`` to ``end``, unless another run has. Raises click.ClickException."""

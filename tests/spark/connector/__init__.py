@@ -24,22 +24,23 @@ def version() -> str:
     return importlib.metadata.version("pyspark")
 
 
-def jars() -> list[Path]:
-    """The jars. Raises ConnectorUnavailableError."""
-    folder = cache_folder() / f"spark-connector-{version()}"
-    return sorted(fetched_once(folder, lambda: _fetch(folder)).glob("*.jar"))
+def jars(release: str | None = None) -> list[Path]:
+    """The jars of a release, by default the installed one. Raises ConnectorUnavailableError."""
+    release = release or version()
+    folder = cache_folder() / f"spark-connector-{release}"
+    return sorted(fetched_once(folder, lambda: _fetch(folder, release)).glob("*.jar"))
 
 
-def _fetch(folder: Path) -> None:
+def _fetch(folder: Path, release: str) -> None:
     maven = shutil.which("mvn")
     if maven is None:
         raise ConnectorUnavailableError("Maven is not installed: apt-get install maven")
     pom = Path(__file__).with_name("pom.xml")
-    command = [maven, "-q", "-B", "-ntp", f"-Dspark.version={version()}", "-f", str(pom)]
+    command = [maven, "-q", "-B", "-ntp", f"-Dspark.version={release}", "-f", str(pom)]
     command += ["dependency:copy-dependencies", f"-DoutputDirectory={folder}"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=FETCH_TIMEOUT_S, check=False)
     if done.returncode:
-        raise ConnectorUnavailableError(f"Maven could not fetch Spark's connector {version()}: {done.stdout[-500:]}")
+        raise ConnectorUnavailableError(f"Maven could not fetch Spark's connector {release}: {done.stdout[-500:]}")
 
 
 def available() -> list[Path]:

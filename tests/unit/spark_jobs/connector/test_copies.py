@@ -1,16 +1,21 @@
 """A stream goes on in the copy of its topic, unless it has read records that the copy lacks."""
 
+from unittest import mock
+
 import pytest
 
 pytest.importorskip("pyspark.sql.streaming.datasource")
 
 from odradek.network.protocol.origin_tags import ORIGINAL, Ancestor, Closed, Filling, Opened
 from odradek.spark_jobs.connector.cluster import DataLossError
-from odradek.spark_jobs.connector.offsets.planning import Range, from_json, to_json
+from odradek.spark_jobs.connector.copies import warn_once
+from odradek.spark_jobs.connector.offsets.planning import NO_END, Range, from_json, open_ended, to_json
 from odradek.spark_jobs.connector.offsets.position import INITIAL, Position
+from odradek.spark_jobs.connector.reading.stream import StreamPlanner
+from odradek.spark_jobs.connector.reading.tasks import divided
 from odradek.spark_jobs.options.checks import OptionError
 from tests.unit.spark_jobs.connector.reading.test_stream_planner import ALL, NEW_ID, OLD_ID, A, B, planner
-from tests.unit.spark_jobs.made_up import MadeUpCluster
+from tests.unit.spark_jobs.made_up import MadeUpCluster, PassingClock, read_options
 
 OTHER_ID = b"c" * 16
 UNGUARDED = {"failOnDataLoss": "false"}
@@ -159,6 +164,64 @@ def test_a_limit_does_not_count_the_offsets_of_a_gap():
     cluster = copy(new_starts=(10**9,))
     cluster.ends[A] = 10**9 + 30
     assert from_json(planner(cluster, maxOffsetsPerTrigger="20").latest_offset(at({A: 10}), None)) == {A: 10**9 + 20}
+
+
+def test_a_gap_gets_no_tasks():
+    cluster, options = copy((50, 50), new_starts=(10**6, 10**6)), read_options(maxRecordsPerPartition="1000")
+    parts = divided(cluster, options, [Range(*A, 0, 10**6 + 50), Range(*B, 60, 10**6 + 50)])
+    assert parts == [Range(*A, 0, 50), Range(*A, 10**6, 10**6 + 50), Range(*B, 10**6, 10**6 + 50)]
+    assert open_ended(parts) == [Range(*A, 0, 10**6), Range(*A, 10**6, NO_END), Range(*B, 0, NO_END)]
+
+
+MINUTE = 60_000
+CLOSED = "topic t was closed by a switch to another cluster"
+FINISHED = at({A: 30})
+
+
+@pytest.fixture
+def clock():
+    warn_once.cache_clear()
+    clock = PassingClock()
+    clock.advance(60 * MINUTE)
+    return clock
+
+
+def closed():
+    return MadeUpCluster({}, {A: 30}, ids={"t": OLD_ID}, copies={"t": Closed(ORIGINAL, NEW_ID)})
+
+
+def test_a_stream_fails_only_when_the_switch_has_lasted_five_minutes(clock, caplog):
+    cluster = closed()
+    stream = planner(cluster, clock)
+
+    def run(minutes, *, is_closed):
+        cluster.copies = closed().copies if is_closed else {}
+        for _ in range(6 * minutes):
+            assert stream.latest_offset(FINISHED, ALL) == FINISHED
+            clock.advance(MINUTE // 6)
+
+    run(2, is_closed=False)
+    assert not caplog.text
+    run(5, is_closed=True)
+    run(10, is_closed=False)
+    assert caplog.text.count(CLOSED) == 1
+    with pytest.raises(DataLossError, match=CLOSED):
+        run(6, is_closed=True)
+
+
+@pytest.mark.parametrize(("options", "is_batch"), [(UNGUARDED, False), ({}, True)], ids=["unguarded", "batch"])
+def test_other_queries_warn_once_of_a_closed_topic(clock, caplog, options, is_batch):
+    stream = StreamPlanner(read_options(streaming=True, **options), closed(), clock, is_batch=is_batch)
+    assert [stream.latest_offset(FINISHED, ALL) for _ in range(3)] == [FINISHED] * 3
+    assert caplog.text.count(CLOSED) == 1
+
+
+def test_a_stream_goes_on_while_origins_cannot_be_read(clock):
+    cluster = closed()
+    cluster.origins = mock.Mock(side_effect=TimeoutError)
+    stream = planner(cluster, clock)
+    assert [stream.latest_offset(FINISHED, ALL) for _ in range(3)] == [FINISHED] * 3
+    assert cluster.origins.call_count == 1
 
 
 def test_an_unknown_choice_is_refused():

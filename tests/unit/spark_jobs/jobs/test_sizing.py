@@ -18,12 +18,16 @@ from odradek.spark_jobs.jobs.sizing import (
     TASK_BYTES,
     fit_batches,
     fit_mirror,
+    fit_records,
     fit_shuffle,
+    fitted_arrow,
     local_bytes,
     shuffle_partitions,
     topic_bytes,
 )
 from odradek.spark_jobs.options.read import ReadOptions
+
+ARROW = "spark.sql.execution.arrow.maxBytesPerBatch"
 
 
 def session(master):
@@ -98,6 +102,19 @@ def test_what_the_user_has_set_stays(given: dict[str, str], expected: dict[str, 
     context = SimpleNamespace(getConf=lambda: SimpleNamespace(contains=given.__contains__), defaultParallelism=8)
     fit_shuffle(SimpleNamespace(sparkContext=context, conf=SimpleNamespace(set=made.__setitem__)), 1000)
     assert made == expected
+
+
+@pytest.mark.parametrize(
+    ("given", "largest", "expected"), [({}, 1000, "2147483647"), ({}, 250_000, "4194304"), ({ARROW: "1m"}, 1000, "1m")]
+)
+def test_only_small_records_are_written_without_a_limit_on_arrow_batches(given, largest, expected):
+    settings = {"spark.sql.execution.arrow.maxRecordsPerBatch": "10000", **given}
+    spark = SimpleNamespace(conf=SimpleNamespace(get=settings.get, set=settings.__setitem__))
+    fit_records(spark)
+    before = dict(settings)
+    with fitted_arrow(spark, largest):
+        assert settings[ARROW] == expected
+    assert settings == before
 
 
 def test_only_topics_that_are_read_count() -> None:

@@ -31,7 +31,7 @@ def test_defaults() -> None:
     assert (batch.starting, batch.ending) == (Edge.EARLIEST, Edge.LATEST)
     assert stream.starting is Edge.LATEST
     assert batch.fail_on_data_loss
-    assert not batch.include_headers
+    assert "headers" not in batch.columns
     assert batch.read_committed
     assert (batch.poll_timeout_ms, batch.fetch_retries, batch.fetch_retry_interval_ms) == (120_000, 3, 10)
     assert stream.max_trigger_delay_ms == 15 * 60_000
@@ -163,7 +163,7 @@ def test_options_for_the_other_side_are_passed_over() -> None:
     """A query often keeps one set of options for both; Spark adds some of its own."""
     given = {**BASE, "subscribe": "t", "topic": "t", "path": "x", "checkpointLocation": "y", "includeHeaders": "true"}
     assert WriteOptions.parse(given).topic == "t"
-    assert ReadOptions.parse(given, streaming=True).include_headers
+    assert "headers" in ReadOptions.parse(given, streaming=True).columns
 
 
 def test_harmless_client_options_are_accepted_with_a_warning():
