@@ -4,12 +4,13 @@ import sys
 
 import faust
 
+brokers = sys.argv.pop().split(",")
 app = faust.App(
     "totals",
-    broker=[f"kafka://{address}" for address in sys.argv.pop().split(",")],
+    broker=[f"kafka://{address}" for address in brokers],
     web_enabled=False,
     topic_partitions=3,
-    topic_replication_factor=3,
+    topic_replication_factor=len(brokers),
     broker_commit_interval=0.5,
 )
 orders = app.topic("orders", key_type=str, key_serializer="raw", value_serializer="json")
