@@ -19,4 +19,5 @@ def parse_size(text: str, *, kilobyte: int = 1000) -> int | None:
     number, prefix, suffix = (each.lower() for each in found.groups(""))
     if not prefix:
         return int(number) if number.isdigit() else None
-    return round(Decimal(number) * (kilobyte if suffix == "b" else 1024) ** ("kmgt".index(prefix) + 1))
+    base = Decimal(kilobyte if suffix == "b" else 1024)
+    return round(Decimal(number) * base ** ("kmgt".index(prefix) + 1))
