@@ -31,7 +31,6 @@ class KeptRuns:
     def __init__(self, broker: OdradekTarget, directory: Path, partitions: int, counts: Sequence[int]) -> None:
         self._broker, self._directory, self._partitions, self._counts = broker, directory, partitions, counts
         broker.create_topic(TOPIC, partitions)
-        self._producer = Producer({"bootstrap.servers": broker.address, "enable.idempotence": True})
         growing = directory / "growing"
         for made in range(1, max(counts) + 1):
             self._add_run(growing, made, ROOT)
@@ -50,9 +49,10 @@ class KeptRuns:
         return self._directory / f"kept-{count}"
 
     def _add_run(self, place: Path, keep: int, tree: Path) -> Found:
+        producer = Producer({"bootstrap.servers": self._broker.address, "enable.idempotence": True})
         for partition in range(self._partitions):
-            self._producer.produce(TOPIC, bytes(100), partition=partition)
-        self._producer.flush()
+            producer.produce(TOPIC, bytes(100), partition=partition)
+        producer.flush()
         command = odradek("backup", "create", str(place), "--keep", str(keep), "-b", self._broker.address)
         before = os.times()
         seconds, peak_mb = timed(command, self._broker.environment(), tree=tree)
