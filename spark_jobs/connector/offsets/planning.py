@@ -95,9 +95,9 @@ def split(ranges: Iterable[Range], min_partitions: int | None, max_records: int 
 def open_ended(parts: Sequence[Range]) -> list[Range]:
     """Stretch the result of :func:`split`, so that the parts of each partition cover all offsets from 0 on."""
     shares = []
-    for place, group in itertools.groupby(parts, key=lambda part: part.place):
+    for (topic, number), group in itertools.groupby(parts, key=lambda part: part.place):
         borders = [0, *[part.start for part in group][1:], NO_END]
-        shares += [Range(*place, start, end) for start, end in itertools.pairwise(borders)]
+        shares += [Range(topic, number, start, end) for start, end in itertools.pairwise(borders)]
     return shares
 
 

@@ -171,7 +171,7 @@ class ByteLimit:
         """Divide the largest number of offsets that fits."""
         enough = sum(each.size for each in logs) + 1  # with less, a share may be rounded down
         counts = range(2, min(most or enough, enough) + 1)
-        fitting = bisect.bisect(counts, self._limit, key=lambda count: _size(logs, rate_limit(count, logs)))
+        fitting = bisect.bisect(counts, float(self._limit), key=lambda count: _size(logs, rate_limit(count, logs)))
         return rate_limit(1 + fitting, logs)
 
     def _in_turns(self, logs: Mapping[Range, _Log], stops: Mapping[Range, int]) -> dict[Range, int]:

@@ -43,7 +43,7 @@ class Fetcher(ClientFetcher[Fetched]):
     ) -> tuple[int | None, Fetched | None]:
         end, found = visible_records(partition, data, first, stop)
         stable = data.last_stable_offset
-        if not (self._settings.isolation_level and 0 <= stable <= end < data.high_watermark):
+        if not (self.settings.isolation_level and 0 <= stable <= end < data.high_watermark):
             self._held.pop(partition, None)
         else:
             self._held[partition] = stable
