@@ -149,3 +149,27 @@ def test_the_work_queue(tmp_path):
             )
         finally:
             worker.kill()
+
+
+DATABASE_AWAY = """
+import builtins, time
+def print(*values, back_at=[], **options):
+    back_at.append(time.monotonic() + 5)
+    if time.monotonic() < back_at[0]:
+        raise ConnectionRefusedError
+    builtins.print(*values, **options)
+"""
+
+
+def test_the_work_queue_outlasts_an_outage_of_five_seconds(tmp_path):
+    [commands], [program] = blocks("work-queue.md", "sh"), blocks("work-queue.md", "python")
+    with Cluster() as cluster:
+        variables = {"ODRADEK_BOOTSTRAP_SERVERS": cluster.bootstrap_servers}
+        run([], tmp_path, f"{commands}\nseq 100 149 | odradek produce jobs", **variables)
+        command = [sys.executable, "-c", DATABASE_AWAY + program.replace(ADDRESS, cluster.bootstrap_servers)]
+        worker = ManagedProcess("worker", command, tmp_path / "worker.log")
+        try:
+            squares = {str(number**2) for number in (4, 5, *range(100, 150))}
+            eventually(lambda: squares <= set(worker.log_file.read_text().split()), worker.log_tail, 60)
+        finally:
+            worker.kill()
