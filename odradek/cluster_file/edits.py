@@ -8,6 +8,7 @@ from enum import IntEnum, auto
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Protocol, Self, TypeVar
 
+from odradek.client.admin.configs import BROKER_RESOURCE, describe_configs
 from odradek.client.admin.origins import is_odradek
 from odradek.client.admin.permissions import ALTER, authorized_operations
 from odradek.client.cures import describe
@@ -56,6 +57,16 @@ class Site:
     @cached_property
     def is_odradek(self) -> bool:
         return is_odradek(self.client)
+
+    @cached_property
+    def may_allow_everyone(self) -> bool:
+        """Whether a resource without ACLs may be open to all. A broker tells only whether the setting is present."""
+        keys, brokers = ["allow.everyone.if.no.acl.found"], self.client.metadata([]).brokers
+        results = (describe_configs(self.client, BROKER_RESOURCE, [str(each)], keys)[0] for each in brokers)
+        try:
+            return any(each.error_code or each.configs for each in results)
+        except OSError:
+            return True
 
     def ask(self, request: Request) -> Any:
         """The response to a request that only reads."""

@@ -7,7 +7,8 @@ import pytest
 from odradek.client.admin.origins import write_origin
 from odradek.network.client.connection_pool import ConnectionPool
 from odradek.network.protocol.origin_tags import Filling, Opened
-from tests.support.cluster_files import RISKY, guarded
+from tests.support.backups import SECURED
+from tests.support.cluster_files import RISKY, Applier, guarded
 from tests.support.polling import eventually
 from tests.support.terminals import Output, running_command, terminal
 
@@ -134,7 +135,7 @@ class OnEveryBroker:
             "retention.bytes": False,
             "cleanup.policy": True,
             "segment.ms": False,
-            "allow write on topic unguarded": True,
+            "allow write on topic unguarded": False,
             "allow write on topic fresh": False,
             "allow read on topic risky": False,
             "deny delete on topic risky": True,
@@ -143,7 +144,7 @@ class OnEveryBroker:
         for refused in (root.apply(text, "--force"), root.apply(text, stdin=b"y\n")):
             assert (refused.code, refused.err) == (
                 1,
-                "odradek: nothing was changed: to make the 5 risky changes, pass --allow-risky\n",
+                "odradek: nothing was changed: to make the 4 risky changes, pass --allow-risky\n",
             )
         assert root.apply(text, "--allow-risky", stdin=b"n\n").code == 130
         assert root.changes(text) == before
@@ -271,7 +272,7 @@ class OnEveryBroker:
         assert set(sent) == {"Metadata", "CreateTopics"}
         sent.clear()
         root.ensure("users: {bare: {produces: bare}}")
-        assert set(sent) == {"Metadata", "DescribeAcls", "CreateAcls"}
+        assert set(sent) == {"Metadata", "DescribeAcls", "DescribeConfigs", "CreateAcls"}  # is a first ACL risky?
 
     def test_grants_come_before_revocations(self, root):
         root.ensure("users: {mover: {produces: old, acls: [{topic: was-*, operations: all, permission: deny}]}}")
@@ -503,3 +504,11 @@ class TestOnOdradek(OnEveryBroker):
             keyboard.write(b"y\n")
             assert process.wait(60) == 0
         assert root.exported().topics["asked"].partitions == 2
+
+
+def test_a_first_acl_is_risky_where_everyone_is_allowed_without_one(make_cluster, tmp_path):
+    root = Applier(tmp_path, "-b", make_cluster(["odradek"], settings=SECURED).bootstrap)
+    root.ensure("topics: {open: }")
+    assert root.changes("users: {first: {produces: open}}") == [
+        ("User:first", "allow write on topic open", None, "", True)
+    ]

@@ -81,7 +81,7 @@ def compare_acls(
         elif rule.resource == "cluster" and rule.operation in _CHANGES_ACLS:
             risk = "the principal can grant itself any right"
         else:
-            risk = "" if is_new or _is_guarded(rule, guarded) else _FIRST
+            risk = "" if is_new or _is_closed(site, rule, guarded) else _FIRST
         if rule.host not in ("", "*") and not is_subnet(rule.host):
             findings.notes += _notes_on_address(rule.host)
         yield AclAddition(Phase.NEW_ACLS, (acl_drift(rule, None, "", risk),), rule)
@@ -106,7 +106,7 @@ def _removals(site: Site, all_rules: set[AclRule], surplus: set[AclRule], findin
         risk = "the principal loses this right" if is_allow else "it lets in whom it has denied"
         phase = Phase.OWN_ACLS if rule.principal in logins else Phase.OLD_ALLOWS if is_allow else Phase.OLD_DENIES
         yield AclRemoval(
-            phase, (acl_drift(rule, "", None, risk if _is_guarded(rule, guarded) else risk + _LAST),), rule
+            phase, (acl_drift(rule, "", None, risk if _is_closed(site, rule, guarded) else risk + _LAST),), rule
         )
 
 
@@ -137,12 +137,13 @@ def _resources(rules: set[AclRule]) -> set[tuple[str, str, str]]:
     return {(rule.resource, rule.pattern, rule.name) for rule in rules}
 
 
-def _is_guarded(rule: AclRule, guarded: set[tuple[str, str, str]]) -> bool:
-    """Whether every resource that the rule covers has an ACL among the `guarded` patterns."""
+def _is_closed(site: Site, rule: AclRule, guarded: set[tuple[str, str, str]]) -> bool:
+    """Whether every resource that the rule covers has an ACL among the `guarded` patterns, or is closed without one."""
     kind, name = rule.resource, rule.name
     if (kind, rule.pattern, name) in guarded or (kind, LITERAL, "*") in guarded:
         return True
-    return any((kind, PREFIXED, name[:end]) in guarded for end in range(1, len(name) + 1))
+    has_prefix = any((kind, PREFIXED, name[:end]) in guarded for end in range(1, len(name) + 1))
+    return has_prefix or not site.may_allow_everyone
 
 
 def acl_drift(rule: AclRule, before: str | None, after: str | None, risk: str) -> Drift:
