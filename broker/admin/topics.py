@@ -196,6 +196,10 @@ def free(count: int) -> None:
     """Charge nothing: the `Charge` of a caller without a quota."""
 
 
+def _ignore(results: object) -> None:
+    """The `on_stored` of a caller that only wants the response."""
+
+
 def validator(
     config: KafkaConfig, has_kafka4: Callable[[], bool] = never, has_tiering: Callable[[], bool] = never
 ) -> Callable[[Mapping[str, str]], None]:
@@ -211,7 +215,10 @@ def validator(
 
 
 class TopicAdmin:
-    """Creates, grows and deletes topics. Its methods may wait for ZooKeeper; call them from a handler thread."""
+    """Creates, grows and deletes topics. Its methods may wait for ZooKeeper; call them from a handler thread.
+
+    Their `on_stored` gets the results of each portion as soon as ZooKeeper has responded, before the controller acts.
+    """
 
     def __init__(
         self,
@@ -250,14 +257,15 @@ class TopicAdmin:
         topics: Sequence[CreatableTopic],
         timeout_ms: int,
         validate_only: bool,
-        respond: Callable[[dict[str, CreatableTopicResult]], None],
+        respond: Callable[[_Results], None],
         charge: Charge = free,
+        on_stored: Callable[[_Results], None] = _ignore,
     ) -> None:
         """Create topics; `respond` is called when all of them have leaders, or at the timeout.
 
         The `configs` of a result are the defaults that depend on the topic's replicas.
         """
-        create_all = partial(self._create_all, validate_only=validate_only, charge=charge)
+        create_all = partial(self._create_all, validate_only=validate_only, charge=charge, on_stored=on_stored)
 
         def await_leaders(results: _Results, left_ms: int) -> None:
             good = {name: each.num_partitions for name, each in results.items() if each.error_code == ErrorCode.NONE}
@@ -280,7 +288,13 @@ class TopicAdmin:
             results[name].error_code = ErrorCode.REQUEST_TIMED_OUT
         respond()
 
-    def _create_all(self, topics: Sequence[CreatableTopic], validate_only: bool, charge: Charge) -> _Results:
+    def _create_all(
+        self,
+        topics: Sequence[CreatableTopic],
+        validate_only: bool,
+        charge: Charge,
+        on_stored: Callable[[_Results], None],
+    ) -> _Results:
         results: _Results = {}
         for portion in portions_of(topics):
             creation = self._creation(charge)
@@ -289,6 +303,7 @@ class TopicAdmin:
                     code, message = _failure(outcome, f"creating topic {name}")
                     outcome = CreatableTopicResult(name=name, error_code=code, error_message=message, configs=[])
                 results[name] = outcome
+            on_stored({each.name: results[each.name] for each in portion})
         return results
 
     def create_topic(
@@ -327,6 +342,7 @@ class TopicAdmin:
         validate_only: bool,
         respond: Callable[[dict[str, CreatePartitionsTopicResult]], None],
         charge: Charge = free,
+        on_stored: Callable[[dict[str, CreatePartitionsTopicResult]], None] = _ignore,
     ) -> None:
         """Add partitions to topics; `respond` is called when they have leaders, or at the timeout."""
         brokers = {broker.id: broker.rack for broker in self._metadata_cache.snapshot.brokers.values()}
@@ -348,6 +364,7 @@ class TopicAdmin:
                     result.error_code, result.error_message = _failure(error, f"adding partitions to {topic.name}")
                 else:
                     counts[topic.name] = topic.count
+                on_stored({topic.name: result})
         self._respond_with_leaders(results, {} if validate_only else counts, timeout_ms, partial(respond, results))
 
     # ------------------------------------------------------------------ delete
@@ -358,12 +375,14 @@ class TopicAdmin:
         timeout_ms: int,
         respond: Callable[[dict[str, ErrorCode]], None],
         charge: Charge = free,
+        on_stored: Callable[[dict[str, ErrorCode]], None] = _ignore,
     ) -> None:
         """Mark topics for deletion; `respond` is called when they are gone from the metadata, or at the timeout."""
         results = dict.fromkeys(topics, ErrorCode.NONE)
         for portion in in_portions(topics):
             for name, error in self._delete_portion(portion, charge).items():
                 results[name] = _failure(error, f"deleting topic {name}")[0]
+            on_stored({name: results[name] for name in portion})
         good = [name for name, error in results.items() if error is ErrorCode.NONE]
         if good and timeout_ms > 0:
             operation = DelayedDeleteTopics(timeout_ms, results, self._metadata_cache, lambda: respond(results))

@@ -12,7 +12,7 @@ from functools import partial
 
 from odradek.broker.admin.topics import free
 from odradek.broker.requests.checks.access import require_controller
-from odradek.broker.requests.checks.audit import change
+from odradek.broker.requests.checks.audit import change, record_stored
 from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.controller.zk.client import ZkClient
@@ -49,8 +49,12 @@ def _audit(call: Call[CreatePartitionsRequest], response: CreatePartitionsRespon
     counts = {topic.name: topic.count for topic in call.request.topics}
     for each in response.results:
         has_them = call.broker.metadata_cache.partition_count(each.name) == counts[each.name]
-        if not (has_them and each.error_code == ErrorCode.INVALID_PARTITIONS):
-            yield change("add-partitions", "topic", each.name, each.error_code, partitions=counts[each.name])
+        if not (has_them and each.error_code == ErrorCode.INVALID_PARTITIONS) and each.name not in call.unchanged:
+            yield _line(each, counts[each.name])
+
+
+def _line(result: CreatePartitionsTopicResult, count: int) -> Change:
+    return change("add-partitions", "topic", result.name, result.error_code, partitions=count)
 
 
 @api(ApiKey.CREATE_PARTITIONS, versions=(0, 3), audit=Audit(_audit), error_form=_error_form, needs_brokers=True)
@@ -60,7 +64,7 @@ def handle(call: Call[CreatePartitionsRequest]) -> None:
     request, broker = call.request, call.broker
     counts = Counter(topic.name for topic in request.topics)
     failed: dict[str, CreatePartitionsTopicResult] = {}
-    good: list[CreatePartitionsTopic] = []
+    good: dict[str, CreatePartitionsTopic] = {}
     for topic in request.topics:
         name = topic.name
         if not paths.can_hold(name):
@@ -74,10 +78,15 @@ def handle(call: Call[CreatePartitionsRequest]) -> None:
             code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if broker.has_kafka4() else ErrorCode.INVALID_TOPIC_EXCEPTION
             failed[name] = _failed(name, code, "The topic is queued for deletion.")
         else:
-            good.append(topic)
+            good[name] = topic
 
     def respond(results: dict[str, CreatePartitionsTopicResult]) -> None:
         call.respond(CreatePartitionsResponse(results=list({**failed, **results}.values())))
 
+    def on_stored(results: dict[str, CreatePartitionsTopicResult]) -> None:
+        record_stored(call, (_line(each, good[name].count) for name, each in results.items()))
+
     charge = partial(call.charge_mutations, strict=call.version >= 3) if call.has_quotas else free
-    broker.topic_admin.create_partitions(good, request.timeout_ms, request.validate_only, respond, charge)
+    broker.topic_admin.create_partitions(
+        [*good.values()], request.timeout_ms, request.validate_only, respond, charge, on_stored
+    )

@@ -19,7 +19,7 @@ from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.broker.admin.topics import free
 from odradek.broker.config.dynamic.view import ConfigEntry, Source
 from odradek.broker.requests.checks.access import may_create_topic, require_controller
-from odradek.broker.requests.checks.audit import change
+from odradek.broker.requests.checks.audit import change, record_stored
 from odradek.broker.requests.checks.config_resources import shown_values
 from odradek.broker.requests.checks.groups import may
 from odradek.broker.requests.registry import Audit, Call, api
@@ -48,12 +48,16 @@ def _failed(name: str, code: ErrorCode, message: str | None = None) -> Creatable
 
 def _audit(call: Call[CreateTopicsRequest], response: CreateTopicsResponse) -> Iterator[Change]:
     for topic, result in zip(call.request.topics, response.topics, strict=True):
-        if (code := result.error_code) != ErrorCode.TOPIC_ALREADY_EXISTS:
-            partitions = max(result.num_partitions, topic.num_partitions, len(topic.assignments))
-            factor = max(result.replication_factor, topic.replication_factor)
-            sizes = {name: count for name, count in (("partitions", partitions), ("replicas", factor)) if count > 0}
-            configs = shown_values(call, TOPIC_RESOURCE, topic.configs, code)
-            yield change("create", "topic", topic.name, code, **sizes, configs=configs or None)
+        if result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS and topic.name not in call.unchanged:
+            yield _line(call, topic, result)
+
+
+def _line(call: Call[CreateTopicsRequest], topic: CreatableTopic, result: CreatableTopicResult) -> Change:
+    partitions = max(result.num_partitions, topic.num_partitions, len(topic.assignments))
+    factor = max(result.replication_factor, topic.replication_factor)
+    sizes = {name: count for name, count in (("partitions", partitions), ("replicas", factor)) if count > 0}
+    configs = shown_values(call, TOPIC_RESOURCE, topic.configs, result.error_code)
+    return change("create", "topic", topic.name, result.error_code, **sizes, configs=configs or None)
 
 
 @api(ApiKey.CREATE_TOPICS, versions=(0, 7), audit=Audit(_audit), error_form=_error_form, needs_brokers=True)
@@ -62,7 +66,7 @@ def handle(call: Call[CreateTopicsRequest]) -> None:
     request = call.request
     counts = Counter(topic.name for topic in request.topics)
     failed: dict[str, CreatableTopicResult] = {}
-    good: list[CreatableTopic] = []
+    good: dict[str, CreatableTopic] = {}
     for topic in request.topics:
         name = topic.name
         if name == _METADATA_TOPIC:
@@ -72,11 +76,11 @@ def handle(call: Call[CreateTopicsRequest]) -> None:
         elif not may_create_topic(call, name):
             failed[name] = _failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED, "Authorization failed.")
         else:
-            good.append(topic)
+            good[name] = topic
 
     def respond(results: dict[str, CreatableTopicResult]) -> None:
         inherited = call.broker.config_view.topic_entries({})
-        for topic in good:
+        for topic in good.values():
             _finish(call, topic, results[topic.name], inherited)
         everything = {**failed, **results}
         for name, result in failed.items():
@@ -84,8 +88,13 @@ def handle(call: Call[CreateTopicsRequest]) -> None:
                 result.topic_config_error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
         call.respond(CreateTopicsResponse(topics=[everything[topic.name] for topic in request.topics]))
 
+    def on_stored(results: dict[str, CreatableTopicResult]) -> None:
+        record_stored(call, (_line(call, good[name], each) for name, each in results.items()))
+
     charge = partial(call.charge_mutations, strict=call.version >= 6) if call.has_quotas else free
-    call.broker.topic_admin.create(good, request.timeout_ms, request.validate_only, respond, charge)
+    call.broker.topic_admin.create(
+        [*good.values()], request.timeout_ms, request.validate_only, respond, charge, on_stored
+    )
 
 
 def _finish(

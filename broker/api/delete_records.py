@@ -17,6 +17,7 @@ from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.groups import partitions_of
 from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.controller.topic_names import is_repartition
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
@@ -73,12 +74,15 @@ def _may_delete(call: Call[DeleteRecordsRequest], topic: str) -> bool:
 
     `Alter` is not enough, because a writer can mark any topic with it. `AlterConfigs` could delete by retention.
     """
-    broker = call.broker
-    authorize = partial(broker.authorizer.authorize, call.connection, resource=ResourceType.TOPIC, name=topic)
-    marked_id, is_closed = broker.replica_manager.log_manager.env.marks.get(topic, (b"", True))
-    is_filling = not is_closed and broker.metadata_cache.snapshot.topic_names.get(marked_id) == topic
-    may_fill = is_filling and all(authorize(it, explicit=False) for it in (Operation.ALTER, Operation.ALTER_CONFIGS))
+    authorize = partial(call.broker.authorizer.authorize, call.connection, resource=ResourceType.TOPIC, name=topic)
+    of_fillers = Operation.ALTER, Operation.ALTER_CONFIGS
+    may_fill = _is_filling(call, topic) and all(authorize(it, explicit=False) for it in of_fillers)
     return may_fill or authorize(Operation.DELETE)
+
+
+def _is_filling(call: Call[DeleteRecordsRequest], topic: str) -> bool:
+    marked_id, is_closed = call.broker.replica_manager.log_manager.env.marks.get(topic, (b"", True))
+    return not is_closed and call.broker.metadata_cache.snapshot.topic_names.get(marked_id) == topic
 
 
 def _audit(call: Call[DeleteRecordsRequest], response: DeleteRecordsResponse) -> Iterator[Change]:
@@ -94,7 +98,8 @@ def _audit(call: Call[DeleteRecordsRequest], response: DeleteRecordsResponse) ->
             found = change(
                 "delete-records", "topic", tp.topic, code, partition=tp.partition, before=before, previous=start
             )
-            yield found._replace(routine=tp)  # Kafka Streams purges its repartition topics all the time
+            is_routine = is_repartition(tp.topic) or _is_filling(call, tp.topic)  # a copy follows its source's start
+            yield found._replace(routine=tp if is_routine else None)
 
 
 def _losses(call: Call[DeleteRecordsRequest], asked: GiveUp, outcome: GivenUp) -> Iterator[Change]:

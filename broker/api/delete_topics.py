@@ -15,7 +15,7 @@ from functools import partial
 
 from odradek.broker.admin.topics import free
 from odradek.broker.requests.checks.access import require_controller
-from odradek.broker.requests.checks.audit import change
+from odradek.broker.requests.checks.audit import change, record_stored
 from odradek.broker.requests.checks.groups import topic_error
 from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation
@@ -45,10 +45,14 @@ def _error_form(call: Call[DeleteTopicsRequest], code: ErrorCode, message: str |
 
 def _audit(call: Call[DeleteTopicsRequest], response: DeleteTopicsResponse) -> Iterator[Change]:
     for each in response.responses:
-        if each.error_code not in (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID):
-            topic_id = None if each.topic_id == ZERO_UUID else to_text(each.topic_id)
-            name = each.name or call.broker.metadata_cache.topic_name(each.topic_id) or ""
-            yield change("delete", "topic", name, each.error_code, topic_id=topic_id)
+        is_unknown = each.error_code in (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
+        name = each.name or call.broker.metadata_cache.topic_name(each.topic_id) or ""
+        if not is_unknown and name not in call.unchanged:
+            yield _line(name, each.topic_id, each.error_code)
+
+
+def _line(name: str, topic_id: bytes, code: int) -> Change:
+    return change("delete", "topic", name, code, topic_id=None if topic_id == ZERO_UUID else to_text(topic_id))
 
 
 @api(ApiKey.DELETE_TOPICS, versions=(0, 6), audit=Audit(_audit), error_form=_error_form, needs_brokers=True)
@@ -78,8 +82,11 @@ def handle(call: Call[DeleteTopicsRequest]) -> None:
                 entry.error_code = error
         call.respond(DeleteTopicsResponse(responses=entries))
 
+    def on_stored(errors: dict[str, ErrorCode]) -> None:
+        record_stored(call, (_line(name, good[name][0].topic_id, error) for name, error in errors.items()))
+
     charge = partial(call.charge_mutations, strict=call.version >= 5) if call.has_quotas else free
-    broker.topic_admin.delete(list(good), request.timeout_ms, respond, charge)
+    broker.topic_admin.delete(list(good), request.timeout_ms, respond, charge, on_stored)
 
 
 def _asked(call: Call[DeleteTopicsRequest]) -> list[tuple[str | None, bytes]]:

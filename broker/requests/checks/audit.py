@@ -10,7 +10,7 @@ from typing import Any
 from odradek.broker.requests.registry import ApiHandler, Audit, Call
 from odradek.network.protocol.audit_tags import forwarded_for
 from odradek.network.protocol.errors import ErrorCode
-from odradek.reporting.audit import Actor, Change
+from odradek.reporting.audit import NO_ERROR, Actor, Change
 
 logger = logging.getLogger("broker.requests.checks.audit")
 
@@ -34,6 +34,19 @@ def record(call: Call[Any], changes: Iterable[Change]) -> None:
     connection = call.connection
     actor = Actor(connection.principal, connection.client_host, call.header.client_id, forwarded_for(call.request))
     call.broker.audit.record(actor, changes)
+
+
+def record_stored(call: Call[Any], changes: Iterable[Change]) -> None:
+    """Write at once the lines of the changes that ZooKeeper has stored, since the broker may die before it responds.
+
+    NOT_CONTROLLER here means that the session has expired during the write, so the outcome is unknown. The objects are
+    added to `call.unchanged`, and refusals are left to the response.
+    """
+    errors = {NO_ERROR: NO_ERROR, ErrorCode.NOT_CONTROLLER.name: ErrorCode.REQUEST_TIMED_OUT.name}
+    if call.on_end is not None:
+        stored = [each._replace(error=errors[each.error]) for each in changes if each.error in errors]
+        call.unchanged.update(each.name for each in stored)
+        record(call, stored)
 
 
 def change(action: str, resource: str, name: str, code: int, **details: Any) -> Change:

@@ -6,6 +6,7 @@ import json
 import logging
 import threading
 from collections import Counter
+from unittest.mock import patch
 
 import pytest
 
@@ -15,17 +16,26 @@ from odradek.client.admin.origins import write_origins
 from odradek.client.admin.users import new_password
 from odradek.client.groups.share_offsets import set_start_offsets
 from odradek.client.transaction import Transaction
+from odradek.controller.topics.admin import AdminZkClient
+from odradek.controller.zk.session import SessionExpiredError
 from odradek.dev.ports import free_ports
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.group_offsets import commit_offsets
 from odradek.network.protocol.api import API
 from odradek.network.protocol.audit_tags import BY_OPERATOR
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages import alter_configs as replacing
 from odradek.network.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
+from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from odradek.network.protocol.messages.delete_records import (
+    DeleteRecordsPartition,
+    DeleteRecordsRequest,
+    DeleteRecordsTopic,
+)
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.network.protocol.messages.expire_delegation_token import ExpireDelegationTokenRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
@@ -279,16 +289,25 @@ def test_a_request_that_is_refused_as_malformed_does_not_stay(broker, lines):
     assert (broker.context.audit.unanswered, lines()) == ({}, [])
 
 
-def test_deletions_of_records_count_if_they_delete_and_are_limited(broker, lines):
-    broker.create("purged")
-    odradek(broker, "produce", "purged", stdin=b"x\n" * 20)
+@pytest.mark.parametrize(
+    ("topic", "is_filled", "is_limited"),
+    [("purged", False, False), ("app-counts-repartition", False, True), ("purged-copy", True, True)],
+)
+def test_deletions_of_records_count_if_they_delete_and_only_routine_ones_are_limited(
+    broker, lines, topic, is_filled, is_limited
+):
+    topic_id = broker.create(topic)
+    odradek(broker, "produce", topic, stdin=b"x\n" * 20)
     lines()
-    for offset in range(1, 10):
-        twice(broker, "delete-records", f"purged:0:{offset}")
+    with patch.dict(
+        broker.context.replica_manager.log_manager.env.marks, {topic: (topic_id, False)} if is_filled else {}
+    ):
+        for offset in range(1, 8):
+            twice(broker, "delete-records", f"{topic}:0:{offset}")
     assert lines() == [
-        line("delete-records", "topic", "purged", partition=0, before=each, previous=each - 1)
-        | ({"limited": True} if each == 5 else {})
-        for each in range(1, 6)
+        line("delete-records", "topic", topic, partition=0, before=each, previous=each - 1)
+        | ({"limited": True} if is_limited and each == 5 else {})
+        for each in range(1, 6 if is_limited else 8)
     ]
 
 
@@ -344,17 +363,71 @@ def test_every_version_of_every_api_is_described_with_and_without_permission(bro
     assert refused >= {"create", "delete", "add-partitions", "alter-configs", "delete-records", "elect", "move"}
 
 
-def test_a_request_that_still_waits_when_the_broker_stops_has_its_line(zookeeper, tmp_path, lines):
-    def create():
-        topic = CreatableTopic(name="late", num_partitions=1, replication_factor=1)
+@pytest.mark.parametrize("action", ["create", "add-partitions", "delete"])
+def test_an_expired_session_is_an_unknown_outcome_and_no_refusal(broker, lines, action):
+    names = [f"expired-{action}-{number}" for number in range(120 if action == "create" else 1)]
+    if action != "create":
+        broker.create(names[0])
+    lines()
+    method = {"create": "create_topics", "add-partitions": "add_partitions", "delete": "delete_topics"}[action]
+
+    def expire(_, topics, *__, **___):
+        if action == "add-partitions":
+            raise SessionExpiredError("expired")
+        return dict.fromkeys(names, SessionExpiredError("expired"))
+
+    with patch.object(AdminZkClient, method, expire):
+        response = broker.call(*changes_of(names)[action])
+    (results,) = (getattr(response, each) for each in ("topics", "results", "responses") if hasattr(response, each))
+    assert {each.error_code for each in results} == {ErrorCode.NOT_CONTROLLER}
+    assert [(each["name"], each["error"]) for each in lines()] == [(name, "REQUEST_TIMED_OUT") for name in names]
+
+
+def changes_of(names):
+    """The requests that change these topics, with their versions."""
+    created = [CreatableTopic(name=name, num_partitions=1, replication_factor=1) for name in names]
+    grown = [CreatePartitionsTopic(name=name, count=2, assignments=None) for name in names]
+    return {
+        "create": (CreateTopicsRequest(topics=created, timeout_ms=60_000), 7),
+        "add-partitions": (CreatePartitionsRequest(topics=grown, timeout_ms=60_000), 3),
+        "delete": (DeleteTopicsRequest(topic_names=names, timeout_ms=60_000), 5),
+    }
+
+
+def test_a_change_of_topics_has_its_one_line_before_the_controller_has_acted(zookeeper, tmp_path, lines):
+    def send(request):
         with contextlib.suppress(ConnectionFailed):
-            own.call(CreateTopicsRequest(topics=[topic], timeout_ms=60_000), 7)
+            own.call(*request)
+
+    expected = {"create": {"partitions": 1, "replicas": 1}, "add-partitions": {"partitions": 2}, "delete": {}}
+    threads, waits = [], threading.Semaphore(0)
+    with in_process_broker(tmp_path, f"{zookeeper}/audit-early") as own:
+        eventually(lambda: own.context.is_controller)
+        own.context.topic_admin.purgatory.try_complete_else_watch = lambda *_: waits.release()  # none ever ends
+        for action, request in changes_of(["late"]).items():
+            threads.append(threading.Thread(target=send, args=[request]))
+            threads[-1].start()
+            assert waits.acquire(timeout=20)
+            assert lines() == [line(action, "topic", "late", **expected[action])]
+            eventually(lambda action=action: action == "delete" or own.context.metadata_cache.contains_topic("late"))
+    for thread in threads:
+        thread.join()
+    assert lines() == []
+
+
+def test_a_request_that_still_waits_when_the_broker_stops_has_its_line(zookeeper, tmp_path, lines):
+    def delete():
+        partitions = [DeleteRecordsPartition(partition_index=0, offset=0)]
+        request = DeleteRecordsRequest(topics=[DeleteRecordsTopic(name="late", partitions=partitions)], timeout_ms=9000)
+        with contextlib.suppress(ConnectionFailed):
+            own.call(request, 2)
 
     with in_process_broker(tmp_path, f"{zookeeper}/audit-stop") as own:
-        eventually(lambda: own.context.is_controller)
-        own.context.topic_admin.purgatory.try_complete_else_watch = lambda *_: waits.set()  # no leader ever comes
-        waits, thread = threading.Event(), threading.Thread(target=create)
+        own.create("late")
+        lines()
+        own.context.replica_manager.delete_records = lambda *_: waits.set()  # no follower ever answers
+        waits, thread = threading.Event(), threading.Thread(target=delete)
         thread.start()
         assert waits.wait(20)
     thread.join()
-    assert lines() == [line("create", "topic", "late", "REQUEST_TIMED_OUT", partitions=1, replicas=1)]
+    assert lines() == [line("delete-records", "topic", "late", "REQUEST_TIMED_OUT", partition=0, before=0, previous=0)]
