@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager
 
 import click
 from rich.console import Console
@@ -26,11 +26,13 @@ def copy_progress(what: str, clock: Clock) -> Iterator[Callable[[CopyProgress], 
     began_ms = shown_ms = clock.monotonic_ms()
     columns = TextColumn("{task.description}"), BarColumn(), TimeRemainingColumn()
     bar, is_terminal = Progress(*columns, console=Console(stderr=True), transient=True), sys.stderr.isatty()
-    with bar if is_terminal else nullcontext():
+    with ExitStack() as stack:
         task = bar.add_task(what, total=None)
 
         def show(progress: CopyProgress) -> None:
             nonlocal shown_ms
+            if is_terminal and not bar.live.is_started:  # not earlier, or it would draw over a question
+                stack.enter_context(bar)
             now_ms = clock.monotonic_ms()
             rate = decimal(progress.copied_bytes * 1000 // max(1, now_ms - began_ms))
             text = f"{what}: {decimal(progress.copied_bytes)} at {rate}/s, {progress.lag:,} offsets left"
