@@ -163,12 +163,20 @@ groups:
           summary: "The standby of {{ $labels.instance }} has outdated {{ $labels.part }}"
           runbook_url: docs/monitoring/standby-and-backups.md#alerts
       - alert: OdradekStandbyTopicFailed
-        expr: count by (job, instance) (odradek_standby_topic_failed) > 0
+        expr: count by (job, instance) (odradek_standby_topic_failed unless odradek_standby_topic_stale) > 0
         for: 5m
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} does not copy {{ $value }} topics to the standby"
+          runbook_url: docs/monitoring/standby-and-backups.md#alerts
+      - alert: OdradekStandbyTopicStale
+        expr: odradek_standby_topic_stale > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The standby of {{ $labels.instance }} has a stale copy; run odradek migrate --once --reclaim --topic {{ $labels.topic }}"
           runbook_url: docs/monitoring/standby-and-backups.md#alerts
       - alert: OdradekStandbyCopyingAfresh
         expr: count by (job, instance) (odradek_standby_topic_afresh) > 0

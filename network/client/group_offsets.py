@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
 from odradek.network.protocol.audit_tags import BY_OPERATOR
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
 from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
@@ -73,9 +74,9 @@ def fetch_offsets(
 
 
 def fetch_many_offsets(
-    client: ClusterClient, coordinators: Mapping[str, int], timeout_ms: int | None = None
+    client: ClusterClient, coordinators: Mapping[str, int], timeout_ms: int | None = None, *, stable: bool = False
 ) -> dict[str, dict[Place, Committed]]:
-    """All offsets of these groups, with few requests to their coordinators.
+    """All offsets of these groups, with few requests to their coordinators. `stable` is as for `fetch_offsets`.
 
     A group is left out if it is refused or has moved, or if its broker fails or is older than Kafka 3.0.
     """
@@ -88,7 +89,7 @@ def fetch_many_offsets(
             if client.versions(broker)[OffsetFetchRequest.API_KEY][1] <= _ONE_GROUP:
                 continue
             for first in range(0, len(groups), _GROUPS_PER_REQUEST):
-                request = OffsetFetchRequest(groups=groups[first : first + _GROUPS_PER_REQUEST])
+                request = OffsetFetchRequest(groups=groups[first : first + _GROUPS_PER_REQUEST], require_stable=stable)
                 answers = client.call_broker(broker, request, timeout_ms, max_version=_BY_NAME).groups
                 found |= {each.group_id: _committed(each.topics) for each in answers if not each.error_code}
     return found
@@ -141,6 +142,12 @@ def commit_offsets(
         for topic in answer.topics
         for each in topic.partitions
     }
+
+
+def delete_group(client: ClusterClient, group: str) -> ErrorCode:
+    """Delete a group without members, and its offsets. Returns the answer. Raises ApiError and OSError."""
+    (result,) = client.call_coordinator(group, GROUP_COORDINATOR, DeleteGroupsRequest(groups_names=[group])).results
+    return ErrorCode.of(result.error_code)
 
 
 def _by_topic(places: Iterable[Place]) -> dict[str, list[int]]:

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import struct
 from dataclasses import KW_ONLY, dataclass
+from enum import Enum, auto
 from typing import ClassVar, Final, NamedTuple, TypeAlias
 
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -34,6 +35,15 @@ class Ancestor(NamedTuple):
     ends: tuple[int, ...]
 
 
+class Fate(Enum):
+    """What a migration has last seen of a copy's origin."""
+
+    EXISTS = auto()
+    DELETED = auto()
+    RECREATED = auto()
+    """Another topic has its name, so the copy is stale."""
+
+
 class _State:
     """What can be asked of a topic in any state. `broker/admin/origins.py` has the changes between the states."""
 
@@ -49,6 +59,11 @@ class _State:
     def is_open(self) -> bool:
         """Whether it takes the records of producers."""
         return isinstance(self, Original | Opened)
+
+    @property
+    def known_fate(self) -> Fate:
+        """What has become of the origin. That is stored only while a copy is being filled."""
+        return self.fate if isinstance(self, Filling) else Fate.EXISTS
 
     @property
     def opened(self) -> Opened | None:
@@ -79,6 +94,9 @@ class Filling(_State):
     empty if all would be 0."""
     history: tuple[Ancestor, ...] = ()
     """What the topic has in common with other topics than its origin, the latest first."""
+    has_caught_up: bool = False
+    """Whether the copy is known to have begun before `complete_ms`. Brokers of 0.14.0 forget this and `fate`."""
+    fate: Fate = Fate.EXISTS
 
 
 @dataclass(frozen=True)
@@ -168,6 +186,9 @@ class TopicOrigin(Struct):
     earlier: list[TopicAncestor] = array(TopicAncestor, tag=2)
     successor: bytes = uuid(tag=3)
     is_early: bool = boolean(tag=4)
+    has_caught_up: bool = boolean(tag=5)
+    is_deleted: bool = boolean(tag=6)
+    is_stale: bool = boolean(tag=7)
 
     @classmethod
     def of(cls, topic: str, origin: Origin | None) -> TopicOrigin:
@@ -185,7 +206,8 @@ class TopicOrigin(Struct):
                 found = cls(topic=topic, is_copy=True, ends=[])
             case Filling():
                 found = cls._of_copy(topic, origin, origin.history)
-                found.checked_ends = list(origin.checked_ends)
+                found.checked_ends, found.has_caught_up = list(origin.checked_ends), origin.has_caught_up
+                found.is_deleted, found.is_stale = origin.fate is Fate.DELETED, origin.fate is Fate.RECREATED
             case Opened():
                 found = cls._of_copy(topic, origin, origin.earlier)
                 found.ends, found.new_starts = list(origin.ends), list(origin.new_starts)
@@ -219,7 +241,14 @@ class TopicOrigin(Struct):
             raise ApiError(ErrorCode.INVALID_REQUEST, message)
         if self.new_starts:
             return Gapped(opened)
-        return Filling(self.origin_id, complete_ms=self.complete_ms, checked_ends=opened.ends, history=earlier)
+        return Filling(
+            self.origin_id,
+            complete_ms=self.complete_ms,
+            checked_ends=opened.ends,
+            history=earlier,
+            has_caught_up=self.has_caught_up,
+            fate=Fate.RECREATED if self.is_stale else Fate.DELETED if self.is_deleted else Fate.EXISTS,
+        )
 
 
 class TopicOrigins(Message, flexible=0):

@@ -47,11 +47,11 @@ class Selection:
 
     def idle_patterns(self, names: Collection[str]) -> list[str]:
         """Return the `named` entries with a star that match none of the names."""
-        return _unmatched({each for each in self.named if each.endswith("*")}, names)
+        return unmatched({each for each in self.named if each.endswith("*")}, names)
 
     def idle_exclusions(self, names: Collection[str]) -> list[str]:
         """Return the `excluded` entries that match none of the names."""
-        return _unmatched(self.excluded, names)
+        return unmatched(self.excluded, names)
 
 
 def _entries(option: str, values: Iterable[str]) -> frozenset[str]:
@@ -66,7 +66,9 @@ def _is_among(name: str, entries: Collection[str]) -> bool:
     return name in entries or any(f"{name[:end]}*" in entries for end in range(len(name) + 1))
 
 
-def _unmatched(entries: Iterable[str], names: Collection[str]) -> list[str]:
+def unmatched(entries: Iterable[str], names: Collection[str]) -> list[str]:
+    """Return the names and patterns that match none of these names."""
+
     def matches(entry: str) -> bool:
         return any(name.startswith(entry[:-1]) for name in names) if entry.endswith("*") else entry in names
 

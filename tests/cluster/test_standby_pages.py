@@ -127,7 +127,7 @@ def until_copied(main, standby, port):
 
 
 def test_standby(site, tmp_path):
-    _, _, switch, give_up, way_back = steps("standby.md")
+    _, _, cure, switch, give_up, way_back = steps("standby.md")
     main, standby = site("main"), site("standby")
     main.admit()
     assert (main.write("a"), main.bill("a"), main.write("b")) == (0, ["a"], 1)
@@ -149,6 +149,12 @@ def test_standby(site, tmp_path):
     assert (standby.write("forgotten"), main.write("f")) == (KafkaError.POLICY_VIOLATION, 5)
     assert (main.bill("f"), main.records()) == (["e", "f"], dict(enumerate("abcdef")))
 
+    main.cluster.delete_topic("orders")
+    main.cluster.create_topic("orders")
+    assert main.write("anew") == 0
+    assert "[source: main, target: standby]" in operate(cure)
+    assert standby.records() == {0: "anew"}
+
 
 @pytest.mark.parametrize("conflicts", [False, True])
 def test_lost_site(site, tmp_path, conflicts):
@@ -165,7 +171,7 @@ def test_lost_site(site, tmp_path, conflicts):
     main.cluster.kill(0)
 
     operate(fail_over)
-    assert (standby.write("c"), standby.bill("c")) == (1_000_002, ["b", "c"])
+    assert (standby.write("c"), standby.bill("c")) == (2, ["b", "c"])
     assert standby.registry.get_latest_version("orders-value").schema_id == first_id
     second_id = standby.register("refunds-value", "long")
     assert second_id > lost_id
@@ -179,14 +185,14 @@ def test_lost_site(site, tmp_path, conflicts):
         main.cluster.start_schema_registry()
     with service(tmp_path) as (_, port):  # nobody has disabled it
         eventually(lambda: port["topic_failed"] == {"orders": 1}, port.said)
-    assert standby.records() == {0: "a", 1: "b", 1_000_002: "c"}
-    (saved,) = set(re.findall(r"orders\.saved-[0-9a-f]{8}", operate(reclaim)))
+    assert standby.records() == {0: "a", 1: "b", 2: "c"}
+    (saved,) = set(re.findall(r"saved\.orders\.[0-9a-f]{8}", operate(reclaim)))
     assert (main.records(saved), main.records()) == ({2: "uncopied"}, standby.records())
     assert re.search(rf"{saved}.*User:bob|User:bob.*{saved}", main.acls())
-    operate([each.replace("orders.saved-ID", saved) for each in replay])
+    operate([each.replace("saved.orders.ID", saved) for each in replay])
     operate(switch)
 
-    assert (standby.write("forgotten"), main.write("d")) == (KafkaError.POLICY_VIOLATION, 1_000_004)
+    assert (standby.write("forgotten"), main.write("d")) == (KafkaError.POLICY_VIOLATION, 4)
     assert main.bill("d") == ["uncopied", "d"]
     assert main.registry.get_latest_version("refunds-value").schema_id == second_id
     assert conflicts or main.registry.get_schema(lost_id).schema_str == '"int"'

@@ -92,15 +92,15 @@ def test_closing_lets_a_transaction_end(move, monkeypatch):
     topic, real = move.topic(), finishing.closing_topics
     with contextlib.ExitStack() as stack:
         producer = transactional_producer(move.old.bootstrap, topic)
-        producer.begin_transaction()
-        producer.produce(topic, b"late", b"k")
-        producer.flush(TIMEOUT_S)
 
         def commit_once_closed():
             eventually(lambda: origin_of(move.old, topic))
             producer.commit_transaction(TIMEOUT_S)
 
         def closing(*arguments):
+            producer.begin_transaction()
+            producer.produce(topic, b"late", b"k")
+            producer.flush(TIMEOUT_S)
             (thread := threading.Thread(target=commit_once_closed)).start()
             stack.callback(thread.join)
             return real(*arguments)
@@ -119,10 +119,22 @@ def test_closing_lets_a_transaction_end(move, monkeypatch):
 
 
 def test_closing_gives_up_and_opens_the_source_again(move):
-    topic = move.topic()
-    with transaction(move.old, topic):
-        move.refused("closing the topics was given up", "--topic", topic, *SWITCH, "--transaction-wait-ms", "200")
+    topic, real = move.topic(), finishing.closing_topics
+    with contextlib.ExitStack() as stack:
+
+        def closing(*arguments):
+            stack.enter_context(transaction(move.old, topic))
+            return real(*arguments)
+
+        with mock.patch.object(finishing, "closing_topics", closing):
+            move.refused("closing the topics was given up", "--topic", topic, *SWITCH, "--transaction-wait-ms", "200")
         assert (accepts(move.old, topic), accepts(move.new, topic)) == (True, False)
+
+
+def test_nothing_is_closed_while_an_old_transaction_is_open(move):
+    topic = move.topic()
+    with transaction(move.old, topic), mock.patch.object(finishing, "closing_topics", side_effect=AssertionError):
+        move.refused(f"holds back {topic}-0", "--topic", topic, *SWITCH, "--transaction-wait-ms", "200")
 
 
 def test_a_switch_needs_the_groups_stopped_and_takes_all_topics_or_none(move):
@@ -186,7 +198,8 @@ def test_a_cutover_is_repeated_after_a_rehearsal(move):
 
 def test_the_way_back_after_a_failover_saves_what_the_standby_never_had(move):
     topic = move.topic(configs={"cleanup.policy": "compact", "retention.ms": "3600000"})
-    administer(move.old, f"acls add --principal User:ANONYMOUS --topic {topic} --pattern prefixed --operation all")
+    for prefix in (topic, f"saved.{topic}"):
+        administer(move.old, f"acls add --principal User:ANONYMOUS --topic {prefix} --pattern prefixed --operation all")
     administer(move.old, f"acls add --principal User:{topic} --topic {topic} --deny --operation read")
     move.ok("--topic", topic, "--once")
     move.write(topic, 3, b"unreplicated")
@@ -201,7 +214,7 @@ def test_the_way_back_after_a_failover_saves_what_the_standby_never_had(move):
     move.back.refused("has 5 that the source lacks", "--topic", topic, "--once")
     move.back.refused("pass --allow-risky", "--topic", topic, "--once", "--reclaim", "--force")
     assert origin_of(move.old, topic) is None
-    saved = f"{topic}.saved-{former_id.hex()[:8]}"
+    saved = f"saved.{topic}.{former_id.hex()[:8]}"
     assert f"saved in topic {saved}" in move.back.ok("--topic", topic, "--once", "--reclaim", "--allow-risky").err
     assert [(each[0], each[3]) for each in records(move.old, saved)[0][2]] == [
         (at, b"unreplicated") for at in (10, 11, 12)

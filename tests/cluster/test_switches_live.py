@@ -1,8 +1,12 @@
-"""A transactional workload switches there and back, while the command and the brokers are killed at its requests."""
+"""A transactional workload switches there and back, while the command and the brokers are killed at its requests.
+
+Other topics are deleted and created again meanwhile.
+"""
 
 import contextlib
 import itertools
 import random
+import re
 import threading
 
 import pytest
@@ -91,6 +95,50 @@ class Shop:
                     biller.commit_transaction(TIMEOUT_S)
 
 
+class Sidelines:
+    """Topics that come and go. `live` has the values that the serving cluster must have in each."""
+
+    NAMES = "prices", "report", "app-counts-repartition"
+
+    def __init__(self, chance):
+        self.chance, self.numbers = chance, itertools.count()
+        self.live = {}
+
+    def change(self, way):
+        for name in self.chance.sample(self.NAMES, self.chance.randint(0, 2)):
+            if self.live.pop(name, None) is not None:
+                way.old.delete_topic(name)
+            if self.chance.random() < 0.7:
+                way.topic(0, name)
+                self.live[name] = list(itertools.islice(self.numbers, self.chance.randint(0, 2)))
+                for number in self.live[name]:
+                    way.write(name, 1, b"%d" % number)
+                commit(way.old, name, name, len(self.live[name]))
+
+    def cure(self, way):
+        """Follows the advice for each stale copy. No record that the target had may be lost by that."""
+        kept, done = self.kept(way.new), way.run("--once")
+        stale = set(re.findall(r"--reclaim --topic ([\w.-]+)", done.err))
+        assert (done.code, stale <= {"prices", "report"}) == (int(bool(stale)), True), done
+        audited = min(committed(way.old, "audit", "orders")[0], way.end("orders"))
+        assert committed(way.new, "audit", "orders")[0] == audited
+        for name in stale:
+            way.ok("--once", "--reclaim", "--topic", name, "--allow-risky")
+        assert kept <= self.kept(way.new)
+
+    def kept(self, cluster):
+        names = re.findall(r"\S*(?:prices|report)\S*", administer(cluster, "topics list"))
+        return {number for name in names for number in numbers_in(cluster, name)}
+
+    def check(self, cluster):
+        listed = administer(cluster, "topics list").split()
+        assert {name for name in self.NAMES if name in listed and is_open(cluster, name)} == self.live.keys()
+        for name, numbers in self.live.items():
+            assert (numbers_in(cluster, name), committed(cluster, name, name)[0]) == (numbers, len(numbers))
+        for name in set(self.NAMES).intersection(listed) - self.live.keys():
+            cluster.delete_topic(name)  # as the switch has advised, since the name may be needed again
+
+
 def numbers_in(cluster, topic):
     return sorted(int(each[3]) for _, _, own in records(cluster, topic) for each in own)
 
@@ -139,7 +187,7 @@ def test_a_switch_is_killed_at_every_step(move):
 @pytest.mark.parametrize("seed", sized.seeds(2))
 def test_each_group_reads_each_record_once_and_a_failover_loses_none(move, seed):
     chance, way, late = random.Random(seed), move, None
-    shop = Shop(chance)
+    shop, sidelines = Shop(chance), Sidelines(chance)
     for topic in TOPICS:
         move.old.create_topic(topic, partitions=len(PARTITIONS))
     move.ok("--once")
@@ -153,8 +201,10 @@ def test_each_group_reads_each_record_once_and_a_failover_loses_none(move, seed)
 
         with shop.ordering(way.old):
             shop.work(way.old, None)
+            for _ in range(chance.randint(1, 2)):
+                sidelines.change(way)
+                sidelines.cure(way)
             if late:
-                way.ok("--once")
                 assert settled(late.abort_transaction)  # during the way back
             with after_step(chance.randint(1, 260), strike):
                 way.run(*SWITCH)
@@ -166,6 +216,7 @@ def test_each_group_reads_each_record_once_and_a_failover_loses_none(move, seed)
         assert settled(refused_transaction(way.old, f"after-{turn}").abort_transaction)
         late = refused_transaction(way.old, f"during-{turn}")
         assert [records(way.new, each) for each in TOPICS] == [records(way.old, each) for each in TOPICS]
+        sidelines.check(way.new)
         way = way.back
     shop.work(way.old, 100_000)
     assert sorted(shop.audited) == numbers_in(way.old, "invoices") == numbers_in(way.old, "orders") == shop.ordered
@@ -173,7 +224,7 @@ def test_each_group_reads_each_record_once_and_a_failover_loses_none(move, seed)
     with shop.ordering(way.old):
         way.ok("--once")
     with shop.ordering(way.old):
-        saved = f"orders.saved-{id_of(way.old, 'orders').hex()[:8]}"
+        saved = f"saved.orders.{id_of(way.old, 'orders').hex()[:8]}"
     administer(way.new, "migrate --finish --without-source")
     with shop.ordering(way.new):
         way.back.ok("--once", "--reclaim", "--allow-risky")

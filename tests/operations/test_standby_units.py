@@ -34,6 +34,10 @@ CASES = [
     ("StandbyBehind", {UP: "1 0 " * 240, RECORDS: "Inf stale " * 240}),
     ("StandbyOutdated", {f'{AGE}{{{STANDBY},part="positions"}}': "0+60x480"}),
     ("StandbyTopicFailed", {f'odradek_standby_topic_failed{{{STANDBY},topic="orders"}}': "1x480"}),
+    (
+        "StandbyTopicStale",
+        {f'odradek_standby_topic_{it}{{{STANDBY},topic="t"}}': "1x480" for it in ("failed", "stale")},
+    ),
     ("StandbyCopyingAfresh", {f'odradek_standby_topic_afresh{{{STANDBY},topic="orders"}}': "1x480"}),
     ("StandbyLacking", {f'odradek_standby_lacks{{{STANDBY},what="users"}}': "1x480"}),
     ("BackupFailed", {f"odradek_backup_failed{{{BACKUP}}}": "0x59 1x59 0x360"}),

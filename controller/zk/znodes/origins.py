@@ -96,6 +96,9 @@ def _encode(origin: Origin, copy_id: bytes) -> bytes:
             "earlier": [{"topic_id": each.topic_id.hex(), "ends": each.ends} for each in flat.earlier],
             "successor": flat.successor.hex() if origin.is_closed else None,
             "is_early": flat.is_early,
+            "has_caught_up": flat.has_caught_up,
+            "is_deleted": flat.is_deleted,
+            "is_stale": flat.is_stale,
         }
     )
 
@@ -116,6 +119,9 @@ def _decode(data: bytes | None, version: int) -> OriginZnode:
         ],
         successor=bytes.fromhex(value.get("successor") or "") or ZERO_UUID,
         is_early=bool(value.get("is_early")),
+        has_caught_up=bool(value.get("has_caught_up")),
+        is_deleted=bool(value.get("is_deleted")),
+        is_stale=bool(value.get("is_stale")),
     )
     if value["ends"] is not None:
         flat.ends = checked_ints(value["ends"], "ends")

@@ -43,8 +43,8 @@ from odradek.client.offsets import EARLIEST
 from odradek.client.refusals import check_code
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
+from odradek.network.client.group_offsets import delete_group
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
 from odradek.network.protocol.messages.offset_delete import (
     OffsetDeleteRequest,
     OffsetDeleteRequestPartition,
@@ -132,10 +132,8 @@ def delete(groups: tuple[str, ...], bootstrap_server: str) -> None:
     failed = []
     with cluster(bootstrap_server) as client:
         for group_id in groups:
-            request = DeleteGroupsRequest(groups_names=[group_id])
-            (result,) = client.call_coordinator(group_id, GROUP_COORDINATOR, request).results
-            if result.error_code:
-                failed.append(f"{group_id}: {describe(result.error_code, None)}")
+            if code := delete_group(client, group_id):
+                failed.append(f"{group_id}: {describe(code, None)}")
             else:
                 say(f"Deleted group {escaped(group_id)}.", group=group_id, deleted=True)
     if failed:

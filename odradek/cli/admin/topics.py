@@ -15,6 +15,7 @@ from odradek.cli.replicas.reassign import ignore_space_option, throttle_option
 from odradek.cli.replicas.reassignment_files import by_topic
 from odradek.cli.terminal.output import say, warn
 from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, alter_configs, config_value, describe_configs
+from odradek.client.admin.origins import refusing_topics
 from odradek.client.admin.tier_sizes import TierSizes, tier_sizes
 from odradek.client.admin.topics import BROKER_DEFAULT, add_partitions, create_topic, delete_topics
 from odradek.client.cures import describe
@@ -106,6 +107,9 @@ def describe_(topics: tuple[str, ...], bootstrap_server: str, under_replicated: 
 
     Where too few replicas are in sync, Elr lists the eligible leader replicas: they are outside the ISR, but have every
     committed record. LastKnownElr lists those that were in sync or eligible, and may have lost records since.
+
+    State marks a topic that refuses producers: closed by a switch, filling with a copy, or the copy of a topic that has
+    been deleted (orphaned) or created again (stale).
     """
     with cluster(bootstrap_server) as client:
         every = client.metadata(topics or None).topics
@@ -114,6 +118,7 @@ def describe_(topics: tuple[str, ...], bootstrap_server: str, under_replicated: 
         for name, topic in found.items():
             check_code(topic.error, name)
         configs = _overrides(client, list(found))
+        states = refusing_topics(client, found)
         tiered = [
             name for name, own in configs.items() if own.get("remote.storage.enable", "").strip().lower() == "true"
         ]
@@ -132,11 +137,15 @@ def describe_(topics: tuple[str, ...], bootstrap_server: str, under_replicated: 
         if filtered and not shown:
             continue
         own = configs.get(name, {})
-        lines = [] if filtered else [_headline(topic, own, running)]
+        lines = (
+            []
+            if filtered
+            else [_headline(topic, own, running) + (f"\tState: {states[name]}" if name in states else "")]
+        )
         lines += [
             _line(name, p) + _sizes_text(tiers.get(TopicPartition(name, p.partition))) + _elr_text(p) for p in shown
         ]
-        say("\n".join(lines), **_facts(topic, own, shown, tiers))
+        say("\n".join(lines), **_facts(topic, own, shown, tiers), **({"state": states[name]} if name in states else {}))
     if missing:
         raise CommandError(no_topics(missing))
 

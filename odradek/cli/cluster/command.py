@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict
 from pathlib import Path
@@ -19,6 +19,7 @@ from odradek.cli.terminal.option_types import Milliseconds
 from odradek.cli.terminal.output import document, output_option
 from odradek.cli.terminal.table import escaped, print_table
 from odradek.client.admin.election_waits import waits
+from odradek.client.admin.origins import refusing_topics
 from odradek.client.errors import CommandError
 from odradek.client.placement.space import WARNING_PERCENT
 from odradek.network.client.cluster_client import ClusterClient
@@ -244,28 +245,35 @@ def health(
     """
     limits = Limits(disk_warning, disk_critical, skew_warning, brokers, ignore_tiering)
     ensemble = None if zookeeper is None and zookeeper_config is None else Ensemble.of(zookeeper, zookeeper_config)
-    picture, servers = _settled(bootstrap_server, limits, wait_ms, ensemble)
+    picture, servers, refusing = _settled(bootstrap_server, limits, wait_ms, ensemble)
     found = sorted([*zookeeper_findings(servers), *findings(picture, limits)], key=lambda each: -each.severity)
     worst = max((each.severity for each in found), default=Severity.OK)
-    facts = _health_facts(picture, found, worst) | {"zookeeper": list(map(asdict, servers))}
-    document(facts, lambda: _print_health(picture, found, worst, servers))
+    facts = _health_facts(picture, found, worst) | {
+        "zookeeper": list(map(asdict, servers)),
+        "refusing_topics": refusing,
+    }
+    document(facts, lambda: _print_health(picture, found, worst, servers, refusing))
     sys.exit(worst)
 
 
 def _settled(
     bootstrap_server: str, limits: Limits, wait_ms: int, ensemble: Ensemble | None
-) -> tuple[Picture, list[ServerState]]:
-    """The picture when nothing is wrong any more, or the last one in time. Raises CommandError when
-    nobody answered then."""
+) -> tuple[Picture, list[ServerState], dict[str, str]]:
+    """The picture when nothing is wrong any more, or the last one in time. Raises CommandError when nobody answered.
+
+    It comes with the topics that refuse producers. Those are no fault, since all of a standby's do.
+    """
     last: Picture | CommandError = CommandError("no broker was contacted")
     servers: list[ServerState] = []
+    refusing: dict[str, str] = {}
 
     def is_well() -> bool:
-        nonlocal last, servers
+        nonlocal last, servers, refusing
         servers = [] if ensemble is None else ensemble.look()
         try:
             with cluster(bootstrap_server) as client:
                 last = look(client)
+                refusing = refusing_topics(client, last.metadata.topics)
         except CommandError as error:
             last = error
             return False
@@ -278,7 +286,7 @@ def _settled(
         if any(each.severity is Severity.CRITICAL for each in found):
             raise CriticalError(f"no ZooKeeper server serves: {text}")
         raise CriticalError(text) if isinstance(last, CriticalError) else CommandError(text)
-    return last, servers
+    return last, servers, refusing
 
 
 def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> dict[str, object]:
@@ -363,7 +371,9 @@ def _set_aside_text(picture: Picture) -> str:
     return f"{size}, with {', '.join(held)}; {lists}; {remedy}"
 
 
-def _print_health(picture: Picture, found: list[Finding], worst: Severity, servers: Sequence[ServerState] = ()) -> None:
+def _print_health(
+    picture: Picture, found: list[Finding], worst: Severity, servers: Sequence[ServerState], refusing: Mapping[str, str]
+) -> None:
     metadata = picture.metadata
     leaders, lag = picture.leaders, picture.largest_lag
     disks = [each for each in picture.disks if each.used is not None]
@@ -389,6 +399,9 @@ def _print_health(picture: Picture, found: list[Finding], worst: Severity, serve
     ]  # fmt: skip
     if shared := picture.on_one_machine:
         lines.append(("Shared machine", listing(f"replicas of {counted(len(shared), 'partition')}", shared)))
+    for state in sorted(set(refusing.values())):
+        names = sorted(name for name, each in refusing.items() if each == state)
+        lines.append((state.title(), listing(f"{counted(len(names), 'topic')} that producers cannot write to", names)))
     for name, value in lines:
         click.echo(f"{name + ':':18}{value}")
     if found:

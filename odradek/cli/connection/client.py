@@ -218,6 +218,12 @@ def failures_reported(servers: str) -> Iterator[None]:
         raise CommandError(unreachable(servers, error)) from None
 
 
+def command_profile() -> str | None:
+    """The profile that the running command's `--profile` names."""
+    profile: str | None = click.get_current_context().meta.get(_PROFILE)
+    return profile
+
+
 def command_settings() -> ClientSettings:
     """The client settings of the running command."""
     settings: ClientSettings = click.get_current_context().meta[_SETTINGS]

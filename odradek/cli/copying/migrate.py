@@ -5,13 +5,13 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 import click
 
-from odradek.cli.connection.client import F, bootstrap_option, cluster, failures_reported
+from odradek.cli.connection.client import F, bootstrap_option, cluster, command_profile, failures_reported
 from odradek.cli.connection.other_cluster import OtherCluster, other_cluster, other_cluster_options
 from odradek.cli.copying.options import (
     ask,
@@ -71,8 +71,10 @@ _EXCLUSIVE = (_ENDING, ("without_source", "close_source"), ("without_source", "r
 
 @dataclass(frozen=True)
 class _Order:
-    """The options that say what to do."""
+    """The options that say what to do, and the profiles or addresses of the clusters."""
 
+    source_name: str | None
+    target_name: str
     dry_run: bool
     once: bool
     finish: bool
@@ -109,8 +111,21 @@ class _Order:
     def follows(self) -> bool:
         return not any(getattr(self, each) for each in _ENDING)
 
+    def named(self, text: str) -> str:
+        """Add to a message which clusters the source and the target are."""
+        return f"{text} [{f'source: {self.source_name}, ' * bool(self.source_name)}target: {self.target_name}]"
+
     def ask(self, drifts: list[Drift]) -> None:
+        note(f"These changes are for {self.source_name if self.give_up else self.target_name}:")
         ask(drifts, allow_risky=self.allow_risky, force=self.force)
+
+    @contextlib.contextmanager
+    def naming_errors(self) -> Iterator[None]:
+        try:
+            yield
+        except CommandError as error:
+            error.args = (self.named(str(error)),)
+            raise
 
 
 def _options(names: Collection[str], conjunction: str) -> str:
@@ -147,9 +162,7 @@ def _schema_options(function: F) -> F:
 @gap_option("With --without-source: ")
 @click.option("--give-up", is_flag=True, help="Open the source's topics that an interrupted switch has closed.")
 @click.option("--without-target", is_flag=True, help="With --give-up: do not ask the target; it is lost.")
-@click.option(
-    "--reclaim", is_flag=True, help="Close the target's open topics that the source continues, and fill them."
-)
+@click.option("--reclaim", is_flag=True, help="Make the target's open topics and stale copies follow the source again.")
 @click.option("--force", is_flag=True, help="With --reclaim: do not ask before a topic is closed.")
 @risky_option
 @wait_option("For how long to wait for open transactions. Default: 20m with --once, and 10s when topics are closed.")
@@ -173,12 +186,15 @@ def command(
     command is run with --finish. Only --close-source and --give-up write to the source. After any failure, run the
     command again to continue. A topic that fails is named, the others go on, and the exit code is 1.
     """
-    order, selection = _Order(**options), Selection.of(topics, excluded)
+    order = _Order(other_profile or other_servers, command_profile() or bootstrap_server, **options)
+    selection = Selection.of(topics, excluded)
     if order.without_source:
-        with cluster(bootstrap_server) as target:
-            return _conclude(open_without_source(target, selection, order.gap), _skip_schema_ids(target))
+        with cluster(bootstrap_server) as target, order.naming_errors():
+            outcome = open_without_source(target, selection, order.gap, order.ask, lambda it: note(order.named(it)))
+            return _conclude(order, outcome, _skip_schema_ids(target))
     if (other := other_cluster("--from", other_servers, other_profile, other_config)) is None:
         raise CommandError("--from is required, unless --finish --without-source is given", exit_code=2)
+    order = replace(order, source_name=other_profile or other.servers)
     with other.client() as source, cluster(bootstrap_server) as target, _watched(source.clock, order) as watch:
         with other.failures_reported():
             listed = source.metadata()
@@ -186,9 +202,9 @@ def command(
                 raise CommandError("--close-source needs a source that runs Odradek", exit_code=2)
         if not order.without_target and listed.cluster_id and listed.cluster_id == target.metadata([]).cluster_id:
             raise CommandError(f"the source and the target are the same cluster, {listed.cluster_id}", exit_code=2)
-        with failures_reported(f"{other.servers},{bootstrap_server}"):
+        with order.naming_errors(), failures_reported(f"{other.servers},{bootstrap_server}"):
             if order.give_up:
-                return _reopen(give_up(source, None if order.without_target else target, selection, order.ask))
+                return _reopen(order, give_up(source, None if order.without_target else target, selection, order.ask))
             try:
                 _migrate(source, target, _registries(other, listed.topics), selection, order, watch)
             except RegistryError as error:
@@ -197,7 +213,7 @@ def command(
 
 @contextlib.contextmanager
 def _watched(clock: Clock, order: _Order) -> Iterator[Watch]:
-    watch, port = Watch(clock), order.http_port
+    watch, port = Watch(clock, order.named), order.http_port
     with contextlib.nullcontext() if port is None else serving(watch, port, order.http_host, order.http_password_file):
         yield watch
 
@@ -253,35 +269,36 @@ def _migrate(
         reclaims=order.reclaim,
     )
     closing_ms, results_ms = (CLOSING_WAIT_MS, WAIT_MS) if order.wait_ms is None else (order.wait_ms, order.wait_ms)
-    with audience_of("Copying", target.clock, _tell_change, order.ask) as audience:
+    with audience_of("Copying", target.clock, _tell_change, order.ask) as plain:
+        audience = replace(plain, warn=lambda text: plain.warn(order.named(text)))
         transfer = Transfer(target, ours, request, audience, order.throttle or 0)
         migration = Migration(
             source, theirs, selection, transfer, without_schemas=given("no_schemas"), follows=order.follows
         )
         plan, problems = migration.survey(), list[str]()
-        _name_what_stays(plan, selection)
+        _name_what_stays(order, plan, selection)
         if order.dry_run:
-            return _show(plan)
+            return _show(order, plan)
         if order.close_source:
-            return _conclude(switch(migration, plan, closing_ms))
+            return _conclude(order, switch(migration, plan, closing_ms))
         plan = migration.take_up(plan, closing_ms)
         if order.finish:
-            return _conclude(finish(migration, plan, order.quiet_ms))
+            return _conclude(order, finish(migration, plan, order.quiet_ms))
         if order.once:
             problems = migration.copy_once(plan, results_ms)
             failures = plan.refused | migration.copier.failures
             _show_lag(migration.lags(migration.read_source(), plan.admitted - failures.keys()))
         else:
+            note(order.named("Following the source. When its applications have stopped, run this with --finish."))
             status = _follow(standby := Standby(migration, plan, from_any_thread(_show_lag)), watch)
             plan, failures = standby.plan, dict(status.failures)
             problems = [f"the {what} are behind: {reason}" for what, reason in status.problems.items() if plan.admitted]
-    return _conclude(Outcome(plan.topics_that_are(Standing.DONE), failures), problems)
+    return _conclude(order, Outcome(plan.topics_that_are(Standing.DONE), failures), problems)
 
 
 def _follow(standby: Standby, watch: Watch) -> Status:
     """Copy until a signal comes, or every topic has been opened."""
     watch.status = lambda: standby.status
-    note("Following the source. When its applications have stopped, run this command with --finish.")
     with contextlib.suppress(KeyboardInterrupt), Interrupts().caught():
         standby.run()
     if not (status := standby.status).problems:
@@ -289,22 +306,22 @@ def _follow(standby: Standby, watch: Watch) -> Status:
     return status
 
 
-def _name_what_stays(plan: Plan, selection: Selection) -> None:
+def _name_what_stays(order: _Order, plan: Plan, selection: Selection) -> None:
     lacks = list(plan.lacks.values())
     if selection.is_partial:
         lacks.append("quotas, and ACLs on anything but these topics: a run without --topic brings them")
     for each in lacks:
-        item(f"Not moved: {each}.", {"event": "not-moved", "what": each})
+        item(order.named(f"Not moved: {each}."), {"event": "not-moved", "what": each})
 
 
-def _show(plan: Plan) -> None:
+def _show(order: _Order, plan: Plan) -> None:
     for name in sorted(plan.admitted):
         item(f"Would move topic {name}.", {"event": "planned", "topic": name})
     for each in plan.drifts:
         item(plan_text([each]), {"event": "change", **each._asdict(), "risk": each.risk or None})
     for text in plan.notes:
-        warn(text)
-    _conclude(Outcome(plan.topics_that_are(Standing.DONE), plan.refused))
+        warn(order.named(text))
+    _conclude(order, Outcome(plan.topics_that_are(Standing.DONE), plan.refused))
 
 
 def _tell_change(change: Drift) -> None:
@@ -317,21 +334,22 @@ def _show_lag(lags: Mapping[str, int]) -> None:
     item(f"{text}{most}.", {"event": "lag", "lag": sum(lags.values()), "topics": dict(lags)})
 
 
-def _reopen(outcome: Outcome) -> None:
+def _reopen(order: _Order, outcome: Outcome) -> None:
     for name in sorted(outcome.opened):
-        item(f"Topic {name} is open to producers at the source again.", {"event": "reopened", "topic": name})
+        text = order.named(f"Topic {name} is open to producers at the source again.")
+        item(text, {"event": "reopened", "topic": name})
     if outcome.failures:
         raise CommandError(
             "; ".join(f"topic {name} is not opened: {it}" for name, it in sorted(outcome.failures.items()))
         )
     if not outcome.opened:
-        note("The source has no closed topic.")
+        note(order.named("The source has no closed topic."))
 
 
-def _conclude(outcome: Outcome, problems: Collection[str] = ()) -> None:
+def _conclude(order: _Order, outcome: Outcome, problems: Collection[str] = ()) -> None:
     for name in sorted(outcome.opened):
-        item(f"Topic {name} has moved, and is open to producers.", {"event": "opened", "topic": name})
-    if failed := [f"topic {name} is not moved: {reason}" for name, reason in sorted(outcome.failures.items())] + [
-        *problems
-    ]:
+        text = f"Topic {name} has moved, and is open to producers on {order.target_name}."
+        item(text, {"event": "opened", "topic": name})
+    failures = [f"topic {name} is not moved: {reason}" for name, reason in sorted(outcome.failures.items())]
+    if failed := [*failures, *problems]:
         raise CommandError("; ".join(failed))

@@ -51,8 +51,9 @@ def port_options(function: F) -> F:
 class Watch:
     """Shows a standby's status to the thread of the HTTP server."""
 
-    def __init__(self, clock: Clock) -> None:
-        self._clock = clock
+    def __init__(self, clock: Clock, named: Callable[[str], str] = str) -> None:
+        """`named` adds the names of the clusters to a problem."""
+        self._clock, self._named = clock, named
         self.status: Callable[[], Status] = lambda: Status({}, {}, {}, {}, (), {})
         """To be replaced once the first plan has been taken up."""
 
@@ -75,6 +76,7 @@ class Watch:
             ("age_seconds", "Time since the last complete round began; +Inf before the first.", "part", ages),
             ("lag_offsets", "Offsets that the copy lacked when the source was last read.", "topic", status.lags),
             ("topic_failed", "1 for a topic that is not being copied.", "topic", dict.fromkeys(status.failures, 1)),
+            ("topic_stale", "1 for a failed topic that was created again.", "topic", dict.fromkeys(status.stale, 1)),
             ("topic_afresh", "1 for a topic that is being copied afresh.", "topic", dict.fromkeys(status.afresh, 1)),
             ("lacks", "1 for each kind of thing that a switch would lack.", "what", dict.fromkeys(status.lacks, 1)),
         ]
@@ -90,7 +92,7 @@ class Watch:
     def _problem_of(self, part: str) -> str | None:
         age_s = self._age_s(status := self.status(), part)
         if part in status.problems:
-            return status.problems[part]
+            return self._named(status.problems[part])
         if math.isinf(age_s):
             return "no round is complete yet"
         return f"the last complete round began {age_s:.0f} s ago" if age_s > _OLDEST_READY_S else None
@@ -99,7 +101,7 @@ class Watch:
         status = self.status()
         reasons = dict.fromkeys(status.afresh, "it is being copied afresh") | dict(status.failures)
         listed = [f"topic {name}: {reason}" for name, reason in sorted(reasons.items())]
-        return first_few(listed, separator="; ") if listed else None
+        return self._named(first_few(listed, separator="; ")) if listed else None
 
 
 @contextmanager

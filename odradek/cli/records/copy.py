@@ -25,6 +25,7 @@ from odradek.cli.records.sender import CODECS, Sender, followed_partitioner, par
 from odradek.cli.records.timestamp_check import TimestampCheck
 from odradek.cli.terminal.output import is_for_people, say, warn
 from odradek.cli.terminal.signals import Interrupts
+from odradek.client.admin.special_topics import is_saved
 from odradek.client.errors import CommandError
 from odradek.client.key_placement import KeySample, split_warning
 from odradek.log.records.compression.codecs import codec_named
@@ -57,7 +58,11 @@ _QUIET_MS = 2_000
 @partitioner_option
 @click.option("--compression", type=click.Choice(CODECS), help="Codec for the batches. Default: that of the source's.")
 @click.option("--dry-run", is_flag=True, help="Count the records; send and commit nothing.")
-@click.option("--force", is_flag=True, help="Do not ask before copying a topic into itself.")
+@click.option(
+    "--force",
+    is_flag=True,
+    help="Do not ask before copying a topic into itself, or a saved topic into a compacted one.",
+)
 def command(source: str, target: str, bootstrap_server: str, **options: Any) -> None:
     """Copy the records that SOURCE has now to the topic TARGET, with their keys, values, headers and timestamps.
 
@@ -72,8 +77,8 @@ def command(source: str, target: str, bootstrap_server: str, **options: Any) -> 
     other = other_cluster("--to", options["other_servers"], options["other_profile"], options["other_config"])
     subscription = Subscription([source], options["partition"])
     with cluster(bootstrap_server) as client, _connected(client, bootstrap_server, other, target) as destination:
-        if destination.is_in_own_cluster and source == target and not (options["force"] or options["dry_run"]):
-            _confirm_doubling(source)
+        if not (options["force"] or options["dry_run"]):
+            _confirm(source, destination)
         forwarding = _forwarding(destination, options)
         forwarding.walker.select(wanted.first_time, wanted.last_time, accepts)
         member, tell = _member(client, options), functools.partial(_warn_of_start, options["group"])
@@ -136,11 +141,17 @@ def _connected(own: ClusterClient, servers: str, other: OtherCluster | None, top
         yield _Destination(client, servers, topic, partitions, timestamps, is_own)
 
 
-def _confirm_doubling(topic: str) -> None:
+def _confirm(source: str, destination: _Destination) -> None:
+    """Ask before records are doubled, or before older values replace newer ones."""
+    target = destination.topic
+    if destination.is_in_own_cluster and source == target:
+        question = f"{source} is both the source and the target. Append its records to it again?"
+    elif is_saved(source) and destination.timestamps.may_be_compacted:
+        question = f"Compaction of {target} can replace newer values with the saved ones of {source}. Copy them?"
+    else:
+        return
     try:
-        click.confirm(
-            f"{topic} is both the source and the target. Append its records to it again?", abort=True, err=True
-        )
+        click.confirm(question, abort=True, err=True)
     except click.Abort:
         raise CommandError("nothing was copied; use --force to skip the confirmation", exit_code=130) from None
 

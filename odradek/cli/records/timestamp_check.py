@@ -43,6 +43,11 @@ class TimestampCheck:
         """Whether the topic is known to store the time of the append instead."""
         return self._configs.get("message.timestamp.type") == "LogAppendTime"
 
+    @property
+    def may_be_compacted(self) -> bool:
+        """Whether the topic is compacted, or its configs cannot be read."""
+        return "compact" in self._configs.get("cleanup.policy", "compact")
+
     @cached_property
     def _retention_ms(self) -> int | None:
         """The topic's retention time, if records expire by their own timestamps.

@@ -8,18 +8,19 @@ from typing import Final
 from odradek.client.errors import CommandError
 from odradek.client.offset_request import DEBUGGING_REPLICA, LATEST, ask_broker
 from odradek.client.routing import Failure, is_retriable, leader_of
+from odradek.client.times import rounded_duration_text
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest
 from odradek.network.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
-from odradek.network.protocol.origin_tags import Origin, TopicOrigin, TopicOrigins
+from odradek.network.protocol.origin_tags import Fate, Filling, Origin, TopicOrigin, TopicOrigins
 from odradek.network.protocol.replica_tags import carried, tags_of
 from odradek.network.protocol.uuids import ZERO_UUID
 
-__all__ = ["is_odradek", "read_origins", "require_filling", "settled_ends", "write_origin", "write_origins"]
-
 _TOPICS_PER_REQUEST: Final = 100
+_STATES: Final = {Fate.EXISTS: "filling", Fate.DELETED: "orphaned", Fate.RECREATED: "stale"}
+_FATES: Final = {Fate.EXISTS: "", Fate.DELETED: "; the source had deleted the topic", Fate.RECREATED: "; it is stale"}
 _READ_COMMITTED: Final = 1
 _OFFSETS_TIMEOUT_MS: Final = 3_000
 
@@ -43,6 +44,22 @@ def read_origins(client: ClusterClient, topics: Iterable[str]) -> dict[str, Orig
             raise error
         found |= {each.topic: each.to_origin() for each in answers.topics if each.is_copy}
     return found
+
+
+def refusing_topics(client: ClusterClient, topics: Iterable[str]) -> dict[str, str]:
+    """Return a word for the state of each topic that refuses producers. It is empty if the brokers cannot tell now."""
+    try:
+        found = read_origins(client, topics)
+    except (ApiError, OSError):  # they need ZooKeeper for it
+        return {}
+    return {name: "closed" if it.is_closed else _STATES[it.known_fate] for name, it in found.items() if not it.is_open}
+
+
+def age_text(origin: Filling, now_ms: int) -> str:
+    """Return the words that complete "The copy is ...": its age, and what makes it worse than that."""
+    age_ms = max(0, now_ms - origin.complete_ms)
+    text = f"{rounded_duration_text(age_ms)} old" if origin.complete_ms else "of unknown age"
+    return text + ", and may never have caught up" * (not origin.has_caught_up) + _FATES[origin.fate]
 
 
 def require_filling(client: ClusterClient, *, all_states: bool = True) -> None:

@@ -218,6 +218,14 @@ def described_topics(
     return response.topics
 
 
+def current_ids(client: ClusterClient, names: Iterable[str]) -> dict[str, bytes | None]:
+    """Return the id of each topic, or None if it does not exist. One that the login may not describe is left out."""
+    asked = sorted(names)
+    listed = described_topics(client, client.clock, asked, client.failover_timeout_ms) if asked else {}
+    deleted = (name for name, each in listed.items() if each.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    return {name: each.topic_id for name, each in listed.items() if each.partitions} | dict.fromkeys(deleted)
+
+
 def _is_gone(topic: TopicMetadata | None, partition: int, expected_id: bytes) -> bool:
     if topic is None or topic.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
         return True

@@ -28,6 +28,7 @@ from odradek.log.remote.store.interface import Store
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.origin_tags import Fate
 from odradek.reporting.plurals import counted, first_few
 from odradek.schemas.registry.admin import RegistryAdmin
 
@@ -133,7 +134,9 @@ class Creation:
         filling = {
             name: topic
             for name, topic in found.topics.items()
-            if topic.origin.is_filling and (name not in known.topics or known.topics[name].topic_id != topic.topic_id)
+            if topic.origin.is_filling
+            and topic.origin.known_fate is not Fate.DELETED
+            and (name not in known.topics or known.topics[name].topic_id != topic.topic_id)
         }
         failures: dict[str, str] = {}
         for entry, run in readable_runs(self.store, self.writer.catalog.runs) if filling else ():

@@ -6,12 +6,11 @@ import math
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
+from odradek.client.admin.special_topics import is_repartition
 from odradek.copying.backup.catalog import RunEntry
 from odradek.copying.backup.runs import SCHEMAS, SavedPartition, SavedRun, SavedTopic
 from odradek.copying.settings import RETENTION_BYTES, RETENTION_MS, TopicSettings
 
-_OF_STREAMS = "-repartition"
-"""Kafka Streams deletes the records of such topics as soon as it has processed them."""
 _SKEW_MS = 60_000
 """How far the brokers' clocks may be ahead of the backup's."""
 
@@ -45,7 +44,7 @@ def find_losses(runs: Iterable[tuple[RunEntry, SavedRun]], existing: Collection[
                 what = _loss(topic, entry.created_ms, later[name][1], later_ms)
             else:
                 what = None if existing is None or name in existing else "has been deleted"
-            if what and topic.size and not name.endswith(_OF_STREAMS):
+            if what and topic.size and not is_repartition(name):
                 yield Loss(entry, name, what)
             later[name] = run.ended_ms or entry.created_ms, topic
 

@@ -77,24 +77,29 @@ def mark_empty(client: ClusterClient, origins: Mapping[str, Filling]) -> dict[st
 
 
 def note_progress(client: ClusterClient, progress: Mapping[str, Filling]) -> None:
-    """Store the `complete_ms` and `checked_ends` of copies that are still being filled from the same topics."""
+    """Store how far copies have got, if they are still being filled from the same topics."""
     changes = {}
     for name, stored in read_origins(client, progress).items():
-        new = progress[name]
-        if isinstance(stored, Filling) and stored.topic_id == new.topic_id:
-            changes[name] = replace(stored, complete_ms=new.complete_ms, checked_ends=new.checked_ends)
+        if isinstance(stored, Filling) and stored.topic_id == progress[name].topic_id:
+            changes[name] = replace(progress[name], history=stored.history, fate=stored.fate)
             if changes[name] == stored:
                 del changes[name]
     write_origins(client, changes)
 
 
-def open_copies(client: ClusterClient, openings: Mapping[str, Opening]) -> dict[str, str]:
+def open_copies(
+    client: ClusterClient,
+    openings: Mapping[str, Opening],
+    on_gaps: Callable[[Mapping[str, Opened]], None] = lambda _: None,
+) -> dict[str, str]:
     """Open copies to producers. One empty batch first takes each log to where its new records begin.
 
-    A gap is recorded before it is written, or a later copier would take its offsets for copied ones.
+    A gap is recorded before it is written, or a later copier would take its offsets for copied ones. `on_gaps` is
+    called in between.
     """
     gapped = {name: Gapped(origin) for name, (origin, _) in openings.items() if origin.new_starts}
     failures, appender = change_origins(client, gapped), PieceAppender(client)
+    on_gaps({name: each.planned for name, each in gapped.items() if name not in failures})
     pieces = [
         Piece(TopicPartition(name, number), end, start, bytearray(gap_batch(end, start)))
         for name, (origin, written) in openings.items()

@@ -46,11 +46,6 @@ class TopicState:
         checked = self.origin.checked_ends if isinstance(self.origin, Filling) else ()
         return tuple(map(max, zip_longest(self.written, checked, fillvalue=0)))
 
-    @property
-    def is_refilled(self) -> bool:
-        """Whether it is being filled on top of records that it had when it was open. It then names itself."""
-        return any(each.topic_id == self.topic_id for each in self.origin.history)
-
     def is_closed_for(self, other: TopicState) -> bool:
         """Return whether it is closed, and the other topic takes the records of its producers."""
         return isinstance(self.origin, Closed) and self.origin.successor == other.topic_id

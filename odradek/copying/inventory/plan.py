@@ -11,6 +11,7 @@ from odradek.cluster_file.model import Declaration, TopicSpec
 from odradek.copying.groups import Group, Positions
 from odradek.copying.inventory.model import Inventory
 from odradek.copying.subjects import Subjects
+from odradek.network.protocol.origin_tags import Fate
 
 
 class Standing(Enum):
@@ -27,7 +28,7 @@ class Standing(Enum):
     OPEN = auto()
     """An open topic that the source continues. It has to be closed first."""
     DIVERGED = auto()
-    """A topic that has offsets beyond those that it has in common with the source."""
+    """A topic that has offsets beyond those that it has in common with the source, or a stale copy."""
     DONE = auto()
     """An opened copy that lacks nothing."""
 
@@ -68,6 +69,8 @@ class Findings:
     """The offsets that this command has committed."""
     seen: Declaration | None = None
     """What a follower has read at the source the last time."""
+    fates: dict[str, Fate] = field(default_factory=dict)
+    """What the last survey of a move has found of the origins of the target's unopened topics."""
     is_target_in_use: bool = False
     """Whether a follower has found an opened copy. The target's other ACLs and its quotas are then its own."""
 

@@ -1,6 +1,7 @@
 """Compares the groups' positions of two inventories.
 
-A restore sets the run's positions. So does a move for a topic that has been open on the target before. Otherwise:
+A restore sets the run's positions. A move resets the groups once, when a topic that has been open becomes a copy, and
+then follows this table:
 
 | On the target, the group | Its position there |
 |---|---|
@@ -19,8 +20,8 @@ from odradek.copying.inventory.model import KAFKA4
 from odradek.copying.inventory.plan import Plan, Standing
 from odradek.reporting.plurals import counted
 
-_NONE = (-1, "")
-"""A committed offset of -1 is no position."""
+NO_OFFSET = (-1, "")
+"""A committed offset of -1 is none."""
 _SURPLUS = "the group may have been deleted at the source, to make it start again; then delete it on the target too"
 _BEHIND = (
     "it has been opened on the target, but group {} has read further in it at the source; move the group with "
@@ -48,12 +49,12 @@ def compare_positions(plan: Plan) -> None:
         elif refusal is not None and request.allow_risky and request.opens:
             plan.notes += [f"{refusal}, so it does not get these positions: {positions_text(changes)}"] * bool(changes)
         elif refusal is not None:
-            plan.notes.append(f"{refusal}, which keeps {', '.join(topics)} from opening")
+            plan.notes.append(f"{refusal}, which keeps {', '.join(topics)} from opening without --allow-risky")
             plan.hold(topics, f"{refusal}; correct that and repeat the command, or pass --allow-risky")
 
 
 def _left_over(plan: Plan) -> dict[Group, Positions]:
-    """Return a removal of each position that the source lacks, if this command has set it or its topic has been open.
+    """Return a removal of each position that the source lacks, if this command has set it.
 
     Any other may be that of a group which the source has deleted, or of a reader of the copy. So it is asked about.
     """
@@ -63,9 +64,8 @@ def _left_over(plan: Plan) -> dict[Group, Positions]:
         wanted, committed = plan.wanted.groups.get(group, {}), plan.findings.committed.get(group, {})
         surplus = {place: each for place, each in own.items() if place not in wanted}
         for place, position in list(surplus.items()):
-            ours = plan.present.topics.get(place[0])
-            if not group.is_share and ((ours and ours.is_refilled) or committed.get(place) == position):
-                removals.setdefault(group, {})[place] = _NONE
+            if not group.is_share and committed.get(place) == position:
+                removals.setdefault(group, {})[place] = NO_OFFSET
                 del surplus[place]
         surplus = {at: each for at, each in surplus.items() if plan.standings[at[0]] is Standing.FILLING}
         if surplus and plan.request.is_move and group.name not in plan.present.used_groups:
@@ -81,7 +81,7 @@ def refuse_overtaken(plan: Plan) -> None:
         for (name, number), (offset, _) in positions.items():
             topic = plan.wanted.topics[name]
             reached = min(offset, topic.ends[number]) if number < len(topic.ends) else 0
-            if held.get((name, number), (0, ""))[0] < reached:
+            if held.get((name, number), (0, ""))[0] < reached and not topic.origin.is_filling:
                 plan.standings.pop(name, None)
                 plan.refused[name] = _BEHIND.format(group.name)
 
@@ -90,15 +90,16 @@ def _changes(plan: Plan, group: Group, positions: Positions) -> Positions:
     present, committed = plan.present.groups.get(group, {}), plan.findings.committed.get(group, {})
     changes, ahead = Positions(), Positions()
     for place, (offset, metadata) in positions.items():
-        theirs, ours, number = plan.wanted.topics[place[0]], plan.present.topics.get(place[0]), place[1]
+        theirs, number = plan.wanted.topics[place[0]], place[1]
         if number >= len(theirs.ends):
             continue
-        lowest = theirs.starts[number] if group.is_share else -1
-        wanted = (min(max(offset, lowest), (theirs.new_starts or theirs.ends)[number]), metadata)
+        lowest, end = theirs.starts[number] if group.is_share else -1, (theirs.new_starts or theirs.ends)[number]
+        wanted = (end if offset == theirs.ends[number] else min(max(offset, lowest), end), metadata)  # past a gap
         held = present.get(place)
         if held == wanted:
             continue
-        if held is None or held[0] <= wanted[0] or not plan.request.is_move or ours is None or ours.is_refilled:
+        is_followed = plan.request.is_move and plan.standings[place[0]] is Standing.FILLING
+        if held is None or held[0] <= wanted[0] or not is_followed:
             changes[place] = wanted
         elif offset < held[0]:
             ahead[place] = wanted

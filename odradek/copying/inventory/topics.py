@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import zip_longest
 
+from odradek.client.admin.special_topics import is_repartition
 from odradek.client.placement.machines import named
 from odradek.cluster_file.edits import Drift, Phase
 from odradek.cluster_file.model import TopicSpec
@@ -14,13 +15,17 @@ from odradek.copying.inventory.model import Inventory, TopicState
 from odradek.copying.inventory.plan import Plan, Request, Standing
 from odradek.copying.inventory.topic_settings import settings_to_set
 from odradek.copying.settings import TopicSettings
-from odradek.network.protocol.origin_tags import ORIGINAL, Closed, Gapped, Opened
+from odradek.network.protocol.origin_tags import ORIGINAL, Closed, Filling, Gapped, Opened
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.reporting.plurals import counted
 
 CLOSING = "producers, and the groups' own positions"
 """The attribute of the change that closes a topic of the target."""
-_CURE = "delete it there, or leave it out"
+_CURE = "delete it on the target, or leave it out"
+_STALE = (
+    "its copy on the target is stale, because the source has deleted the topic and created it again; `odradek migrate "
+    "--once --reclaim --topic {}` saves the copy's records, and copies the topic afresh"
+)
 _RECLAIM = (
     "if the applications use the target, migrate in the other direction; if they use the source, add --reclaim to "
     "--once or --finish"
@@ -36,7 +41,7 @@ def compare_topics(plan: Plan) -> None:
     for name, theirs in sorted(wanted.topics.items()):
         here = request.name_of(name)
         ours = present.topics.get(here)
-        found = standing_of(theirs, ours, request)
+        found = _standing_of(name, theirs, ours, request)
         if here in present.unread_topics:
             found = f"the target cannot describe it: {present.unread_topics[here]}"
         elif not isinstance(found, str):
@@ -58,8 +63,10 @@ def open_copies_of(wanted: Inventory, present: Inventory) -> list[Opened]:
     return [each for each in origins if isinstance(each, Opened)]
 
 
-def standing_of(theirs: TopicState, ours: TopicState | None, request: Request) -> Standing | str:
+def _standing_of(name: str, theirs: TopicState, ours: TopicState | None, request: Request) -> Standing | str:
     """Return what the target has in place of a wanted topic, or why that is in the way."""
+    if request.is_move and request.opens and ours and has_taken_over(theirs, ours):
+        return Standing.DONE
     if refusal := _source_refusal(theirs, ours, request):
         return refusal
     if ours is None:
@@ -67,8 +74,10 @@ def standing_of(theirs: TopicState, ours: TopicState | None, request: Request) -
     origin, has, wanted = ours.origin, len(ours.ends), len(theirs.ends)
     if _is_done(theirs, ours, request):
         return Standing.DONE
+    if request.is_move and is_stale(theirs, ours):
+        return Standing.DIVERGED if request.reclaims or is_disposable(name, theirs, ours) else _STALE.format(name)
     if origin.is_filling and origin.topic_id != theirs.topic_id:
-        return f"it is the copy of another topic on the target, as after a recreation at the source; {_CURE}"
+        return f"it is the copy of another topic on the target; {_CURE}"
     if isinstance(origin, Gapped):
         is_same = (origin.planned.ends, origin.planned.new_starts) == (theirs.ends, theirs.new_starts)
         return (
@@ -86,9 +95,29 @@ def standing_of(theirs: TopicState, ours: TopicState | None, request: Request) -
     return Standing.FILLING if origin.is_filling else Standing.EMPTY
 
 
+def has_taken_over(theirs: TopicState, ours: TopicState) -> bool:
+    """Return whether the copy has been opened, and its origin is already being filled from it for the way back."""
+    is_reversed = theirs.origin.is_filling and theirs.origin.topic_id == ours.topic_id
+    return is_reversed and isinstance(ours.origin, Opened) and ours.origin.topic_id == theirs.topic_id
+
+
+def is_stale(theirs: TopicState, ours: TopicState) -> bool:
+    """Return whether the target's topic stands for an earlier topic of the same name at the source."""
+    if isinstance(ours.origin, Filling):
+        return ours.origin.topic_id != theirs.topic_id
+    return ours.origin.is_closed and common_ends(theirs, ours) is None
+
+
+def is_disposable(name: str, theirs: TopicState, ours: TopicState) -> bool:
+    """Return whether a stale copy is replaced without a question, because it has no record that could be missed."""
+    return theirs.origin.is_open and is_stale(theirs, ours) and (is_repartition(name) or ours.starts == ours.written)
+
+
 def common_ends(theirs: TopicState, ours: TopicState) -> tuple[int, ...] | None:
-    """Return the offsets below which `ours` has the records of `theirs`, by their origins. None for strangers."""
+    """Return the offsets below which `ours` has the records of `theirs`, or None if their origins show none."""
     own, other = dict(ours.origin.history), dict(theirs.origin.history)
+    if ours.origin.is_filling:
+        own[ours.origin.topic_id] = ours.written
     claims: list[Sequence[int]] = [own[theirs.topic_id]] if theirs.topic_id in own else []
     claims += [other[ours.topic_id]] if ours.topic_id in other else []
     claims += [list(map(min, own[each], other[each])) for each in (own.keys() & other.keys()) - {ZERO_UUID}]
@@ -106,7 +135,7 @@ def _source_refusal(theirs: TopicState, ours: TopicState | None, request: Reques
     if origin.is_filling and origin.topic_id == copy_id:
         return "the source is itself being filled from the target's topic"
     if origin.is_filling and request.opens:
-        return "it is still being filled at the source, and may lack records there"
+        return "it is still being filled at the source, and may lack records there; open or delete it at the source"
     if isinstance(origin, Closed) and request.opens and origin.successor != copy_id:
         return "it was closed at the source in favour of another copy; `odradek migrate --give-up` opens it again"
     return None
@@ -158,7 +187,7 @@ def _add_reclaiming(plan: Plan, name: str, theirs: TopicState, ours: TopicState 
     standing = plan.standings[name]
     if ours is not None and standing in (Standing.OPEN, Standing.DIVERGED) and ours.origin.is_open:
         plan.show([Drift("topic", name, CLOSING, "accepted", "refused")], [name])
-    if ours is not None and standing is Standing.DIVERGED:
+    if ours is not None and standing is Standing.DIVERGED and not is_disposable(name, theirs, ours):
         own = counted(sum(ours.written) - sum(common_ends(theirs, ours) or ()), "offset")
         risk = "their committed records are saved in a topic of their own, and this one is deleted and copied afresh"
         plan.show([Drift("topic", name, f"{own} that the source lacks", "", None, risk)], [name])
@@ -200,9 +229,9 @@ def _add_offsets(plan: Plan, name: str, theirs: TopicState, ours: TopicState | N
             text = "no offsets" if own is None else "the offsets {} to {}".format(*own)
             text = f"{name}-{number} has {text} on the target, instead of {there[0]} to {there[1]}"
             if own and own[0] > there[0]:
-                text += "; delete the topic there to get its first records again"
+                text += "; delete the topic on the target to get its first records again"
                 late = f"{name}-{number} begins at offset {own[0]} on the target"
-                plan.notes.append(f"{late}, and so cannot be opened until you delete the topic there")
+                plan.notes.append(f"{late}, and so cannot be opened until you delete that copy")
             plan.hold([name], text)
     if plan.standings[name] is not Standing.FILLING:
         plan.hold([name], "it is not being filled on the target")

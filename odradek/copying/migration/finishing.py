@@ -6,28 +6,34 @@ are not. So at no step do both accept records. The functions raise CommandError,
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
 
-from odradek.client.admin.origins import read_origins, require_filling
+from odradek.client.admin.origins import age_text, read_origins, require_filling
 from odradek.client.errors import CommandError
 from odradek.cluster_file.edits import Drift
 from odradek.copying.copier.marks import Opening, change_origins, closing_topics, open_copies, opened_history
-from odradek.copying.groups import FAILURES, positions_text, within
+from odradek.copying.groups import FAILURES, positions_text, reason_of, set_positions, within
 from odradek.copying.inventory.model import Inventory, TopicState
 from odradek.copying.inventory.plan import Plan, Standing
 from odradek.copying.inventory.reading import read_progress
+from odradek.copying.inventory.topics import has_taken_over
 from odradek.copying.migration.moving import Migration
 from odradek.copying.migration.quiet import groups_with_members, signs_of_use
+from odradek.copying.results import copy_results
 from odradek.copying.selection import Selection
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.origin_tags import ORIGINAL, Closed, Filling, Gapped, Opened
+from odradek.network.protocol.origin_tags import ORIGINAL, Closed, Fate, Filling, Gapped, Opened
 from odradek.reporting.plurals import first_few
 from odradek.timer.clock import pause
 
+Confirmation = Callable[[list[Drift]], None]
+Note = Callable[[str], None]
+
 CLOSING_WAIT_MS = 10_000
+_STALE = "its copy is stale: it has the records of an earlier topic of that name, and its groups' offsets are as old"
 
 
 class Outcome(NamedTuple):
@@ -51,9 +57,12 @@ def finish(migration: Migration, plan: Plan, quiet_ms: int) -> Outcome:
 def switch(migration: Migration, plan: Plan, wait_ms: int) -> Outcome:
     """Close the source's topics, copy the rest, and open the target's: all of them, or none.
 
-    `wait_ms` limits the wait for the source's open transactions.
+    Neither side is open in between, so all that can be is done before. `wait_ms` limits the wait for the source's open
+    transactions, both before and after the closing.
     """
     source, target = migration.source, migration.transfer.client
+    if plan.refused:  # otherwise `take_up` does so
+        migration.note_fates(plan)
     _require_all(plan.refused)
     names = _copy_bulk(migration, plan := migration.take_up(plan, wait_ms))
     _require_all(plan.refused | migration.copier.failures)
@@ -66,7 +75,12 @@ def switch(migration: Migration, plan: Plan, wait_ms: int) -> Outcome:
     active = {group.name for group in within(now.groups, names)}.intersection(copies.active_groups)
     if active and not plan.request.allow_risky:
         raise CommandError(f"no topic was opened, because group {min(active)} has members on the target")
-    migration.copy_records(names)
+    if held := copy_results(source, migration.copier, now, wait_ms, migration.transfer.audience.note):
+        reason = first_few(held, separator="; ")
+        raise CommandError(f"closing the topics was given up after {wait_ms} ms, and none was closed, since {reason}")
+    migration.copy_records(names, closing=True)
+    _require_all(migration.copier.failures)
+    migration.bring_positions(migration.compare_positions(plan, now, migration.copier.ends))
     origins = {name: now.topics[name].origin for name in selected}
     successors = {name: copies.topics[name].topic_id for name in selected}
 
@@ -82,7 +96,7 @@ def switch(migration: Migration, plan: Plan, wait_ms: int) -> Outcome:
         still_open = [name for name in result.admitted if not now.topics[name].origin.is_closed]
         _require_all(result.refused | result.differences | dict.fromkeys(still_open, "it has just been created"))
     outcome = _open(migration, result)
-    closed = {name for name, each in read_origins(source, outcome.opened).items() if each.is_closed}
+    closed = {name for name, each in read_origins(source, outcome.opened).items() if not each.is_open}
     if reopened := sorted(set(outcome.opened) - closed):  # a `--give-up` checks in the opposite order
         change_origins(source, {name: now.topics[name].origin for name in reopened})
         raise CommandError(f"{first_few(reopened)} had to be closed at the source again; repeat the command to compare")
@@ -158,26 +172,47 @@ def _require_stopped(migration: Migration, now: Inventory, names: Collection[str
         )
 
 
-def open_without_source(target: ClusterClient, selection: Selection, gap: int) -> Outcome:
+def open_without_source(
+    target: ClusterClient, selection: Selection, gap: int, ask: Confirmation, note: Note
+) -> Outcome:
     """Open the selected topics that are being filled, as they are. New records begin `gap` offsets after their ends."""
     require_filling(target)
     found = read_progress(target, selection)
     failures = found.unread_topics | dict.fromkeys(selection.idle_patterns(found.names), "no topic begins like this")
+    filling = {name: it.origin for name, it in found.topics.items() if isinstance(it.origin, Filling)}
+    for name, origin in filling.items():
+        note(f"The copy of topic {name} is {age_text(origin, found.taken_ms)}.")
+    if stale := [name for name, origin in filling.items() if origin.fate is Fate.RECREATED]:
+        try:
+            ask([Drift("topic", name, "producers", "refused", "accepted", _STALE) for name in stale])
+        except CommandError:
+            failures |= dict.fromkeys(stale, f"{_STALE}; delete it on the target, or open it with --allow-risky")
     openings = {
         name: Opening(_as_it_is(each, each.origin, gap, selection.is_partial), each.written)
         for name, each in found.topics.items()
-        if isinstance(each.origin, Filling | Gapped)
+        if isinstance(each.origin, Filling | Gapped) and name not in failures
     }
     for name, topic in found.topics.items():
         if topic.origin.is_closed:
             failures[name] = "it is closed, and its successor may be open; `--give-up --without-target` opens it"
         elif name in selection.named and topic.origin == ORIGINAL:
             failures[name] = "the target has no copy of it"
-    failures |= open_copies(target, openings)
+    failures |= open_copies(target, openings, lambda gapped: _pass_gaps(target, found, gapped, note))
     copies = {name for name, each in found.topics.items() if each.origin.is_filling or each.origin.opened}
     if not copies and not failures:
         raise CommandError("the target has no copy of any selected topic")
     return Outcome(copies - failures.keys(), failures)
+
+
+def _pass_gaps(target: ClusterClient, found: Inventory, gapped: Mapping[str, Opened], note: Note) -> None:
+    """Move the groups that have read all of a copy to where its new records will begin."""
+    for group, held in within(found.groups, gapped).items():
+        level = {at: text for at, (offset, text) in held.items() if offset >= found.topics[at[0]].written[at[1]]}
+        try:
+            if moved := {at: (gapped[at[0]].new_starts[at[1]], text) for at, text in level.items()}:
+                set_positions(target, group, moved, is_reset=True)
+        except FAILURES as error:
+            note(f"Group {group.name} stays before the gap: {reason_of(error)}.")
 
 
 def _as_it_is(topic: TopicState, origin: Filling | Gapped, gap: int, is_early: bool) -> Opened:
@@ -195,18 +230,18 @@ def _as_it_is(topic: TopicState, origin: Filling | Gapped, gap: int, is_early: b
     )
 
 
-def give_up(
-    source: ClusterClient, target: ClusterClient | None, selection: Selection, confirm: Callable[[list[Drift]], None]
-) -> Outcome:
+def give_up(source: ClusterClient, target: ClusterClient | None, selection: Selection, ask: Confirmation) -> Outcome:
     """Open the source's closed topics again. That is risky unless the target shows that it has not taken over."""
     found = read_progress(source, selection)
     closed = {name: each for name, each in found.topics.items() if each.origin.is_closed}
+    filling = {name: it for name, it in found.topics.items() if it.origin.is_filling}
 
     def doubtful() -> list[str]:
-        copies = read_progress(target, Selection(frozenset(closed))).topics if target and closed else {}
-        successors = {name: copies[name] for name in closed.keys() & copies.keys()}
-        successors = {name: it for name, it in successors.items() if closed[name].is_closed_for(it)}
-        if taken := sorted(name for name, each in successors.items() if not each.origin.is_filling):
+        names = frozenset(closed | filling)
+        copies = read_progress(target, Selection(names)).topics if target and names else {}
+        successors = {name: it for name, it in copies.items() if found.topics[name].is_closed_for(it)}
+        taken = [name for name, it in successors.items() if not it.origin.is_filling]
+        if taken := sorted(taken + [name for name, it in copies.items() if has_taken_over(found.topics[name], it)]):
             raise CommandError(
                 f"nothing was opened, because the target has taken over {first_few(taken)}; finish the switch with "
                 "--finish --close-source, and then switch back"
@@ -216,7 +251,7 @@ def give_up(
 
     risk = "its successor may accept records too, and may have some that it lacks"
     if risky := [Drift("topic", name, "producers", "refused", "accepted", risk) for name in doubtful()]:
-        confirm(risky)
+        ask(risky)
     before = {name: each.origin.before for name, each in closed.items() if isinstance(each.origin, Closed)}
     failures = change_origins(source, before)
     try:
@@ -224,4 +259,7 @@ def give_up(
     except CommandError:  # a switch has been finished meanwhile
         change_origins(source, {name: each.origin for name, each in closed.items()})
         raise
+    if target is None:  # a follower may have begun to fill the topics that the target had taken over
+        reason = "it is being filled at the source, where `--finish --without-source` opens it"
+        failures |= {name: reason for name, it in filling.items() if it.origin.known_fate is Fate.EXISTS}
     return Outcome(closed.keys() - failures.keys(), found.unread_topics | failures)

@@ -10,29 +10,36 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 
 from odradek.client.admin.origins import read_origins
+from odradek.client.admin.topics import current_ids
 from odradek.client.errors import CommandError
 from odradek.copying.copier.cluster_source import ClusterSource
-from odradek.copying.copier.marks import note_progress
+from odradek.copying.copier.marks import change_origins, merged, note_progress
 from odradek.copying.groups import Group, Positions, read_positions, within
 from odradek.copying.inventory.model import Inventory
 from odradek.copying.inventory.plan import Plan, Standing
 from odradek.copying.inventory.positions import compare_positions
 from odradek.copying.inventory.reading import as_source, read_progress, with_definitions, without_hidden_subjects
-from odradek.copying.inventory.topics import open_copies_of
+from odradek.copying.inventory.topics import is_stale, open_copies_of
 from odradek.copying.migration.allowances import with_allowances
+from odradek.copying.migration.quiet import groups_with_members
 from odradek.copying.migration.reclaiming import reclaim, unrelated
 from odradek.copying.offsets import partitions_of
 from odradek.copying.results import behind, copy_results, holders
-from odradek.copying.selection import Selection
+from odradek.copying.selection import Selection, unmatched
 from odradek.copying.subjects import Subjects, read_subjects
 from odradek.copying.topics import is_internal
 from odradek.copying.transfer import Transfer
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.origin_tags import Filling
+from odradek.network.protocol.origin_tags import Ancestor, Closed, Fate, Filling
 from odradek.schemas.registry.admin import RegistryAdmin
 
-_LEFT_OUT = "topic {} is left out: the source has only an unopened copy, and the target has deleted the original"
+_LEFT_OUT = "topic {} is left out: the source has only the unopened copy of a topic that no longer exists"
+_DELETED = (
+    "the source no longer has topic {0}. Its copy stays on the target, and refuses producers until you delete it, or "
+    "open it with `odradek migrate --finish --without-source --topic {0}`"
+)
+_HAS_MEMBERS = "group {} has members at the source, which keeps all topics from opening without --allow-risky"
 _TAKEN_OVER = (
     "the target has taken over and lacks it; if it was not deleted on purpose, copy it with --topic and --once"
 )
@@ -63,17 +70,52 @@ class Migration:
         self._cluster_id = ""
         self._subjects: Subjects | None = None
         self._groups: Collection[Group] = ()
-        self._leftovers: set[str] = set()
+        self._orphans: dict[str, Fate] = {}
+        """The source's own copies of topics that no longer exist. They are left out unless they are named."""
         self._progress: dict[str, Filling] = {}
-        """As of the last round that has ended."""
+        """As of the last round that has ended for each topic."""
 
     def read_source(self, patience_ms: int | None = None, *, is_at_rest: bool = False) -> Inventory:
         """Read the source's positions and offsets; see `read_progress`."""
         found = read_progress(self.source, self.selection, self._groups, patience_ms=patience_ms, is_at_rest=is_at_rest)
         self._require_same_source(found.cluster_id)
-        found = _without_copies(found, self._leftovers)
+        fates = {name: it.origin.known_fate for name, it in found.topics.items() if name not in self.selection.named}
+        self._orphans = {name: fate for name, fate in fates.items() if fate is not Fate.EXISTS}
+        topics = {name: it for name, it in found.topics.items() if name not in self._orphans}
+        found = self._without_deleted(replace(found, topics=topics))
         self._groups = within(found.groups, found.topics).keys() | (self._groups if found.unread_groups else ())
         return found
+
+    def _without_deleted(self, found: Inventory) -> Inventory:
+        """Leave out the topics that could not be read because they have just been deleted."""
+        ids = current_ids(self.source, found.unread_topics.keys() & set(found.names) - self.selection.named)
+        gone = {name for name, each in ids.items() if each is None}
+        unread = {name: reason for name, reason in found.unread_topics.items() if name not in gone}
+        return replace(found, names=set(found.names) - gone, unread_topics=unread)
+
+    def _fates(self, present: Inventory) -> dict[str, Fate]:
+        """Ask the source after the target was read, so that the copy of a very new topic is not taken for an orphan."""
+        origins = {name: it.origin for name, it in present.topics.items() if isinstance(it.origin, Filling | Closed)}
+        fates = {}
+        for name, topic_id in current_ids(self.source, origins).items():
+            if topic_id is None:
+                fates[name] = Fate.DELETED
+            elif origins[name].is_filling:
+                is_same = topic_id == origins[name].topic_id
+                fates[name] = self._orphans.get(name, Fate.EXISTS) if is_same else Fate.RECREATED
+        return fates
+
+    def note_fates(self, plan: Plan) -> None:
+        """Store the fates, for failovers and backups. A closed topic becomes the copy of its deleted successor."""
+        changes = {}
+        for name, fate in plan.findings.fates.items():
+            ours = plan.present.topics[name]
+            if isinstance(ours.origin, Closed):
+                history = merged([Ancestor(ours.topic_id, ours.written), *ours.origin.history])
+                changes[name] = Filling(ours.origin.successor, history=history, fate=fate)
+            elif isinstance(ours.origin, Filling) and ours.origin.fate is not fate:
+                changes[name] = replace(ours.origin, fate=fate)
+        change_origins(self.transfer.client, changes)
 
     def _require_same_source(self, cluster_id: str) -> None:
         """An empty replacement at the source's address must not revoke the target's rights and quotas."""
@@ -84,25 +126,29 @@ class Migration:
     def survey(self, progress: Inventory | None = None) -> Plan:
         """Read the rest of the source and all of the target, and return the checked plan."""
         source, transfer = self.source, self.transfer
-        wanted = with_definitions(progress or self.read_source(), source, transfer.audience.warn)
+        wanted = self._without_deleted(with_definitions(progress or self.read_source(), source, transfer.audience.warn))
         wanted = as_source(wanted, source, self.selection, has_registry=self._knows_of_schemas)
         if self._registry:
             self._subjects = read_subjects(self._registry, known=self._subjects)
         wanted = without_hidden_subjects(wanted, self._registry, self.selection, transfer.audience.warn)
         wanted = replace(wanted, subjects=self._subjects)
-        self._require_same_source(source.metadata([]).cluster_id or "")  # the last answers may be a replacement's
         present = transfer.read_target(wanted, self.selection)
-        self._leftovers |= _leftovers(wanted, present) - self.selection.named
-        wanted = _without_copies(wanted, self._leftovers)
+        fates = self._fates(present)
+        self._require_same_source(source.metadata([]).cluster_id or "")  # the last answers may be a replacement's
+        transfer.findings.fates = fates
+        deleted = sorted(name for name, fate in fates.items() if fate is Fate.DELETED)
         if self._follows:  # once the target serves, its groups' rights and its quotas are no longer the source's
             transfer.findings.is_target_in_use = bool(open_copies_of(wanted, present))
+            failed = unmatched(wanted.unread_topics, deleted)  # an entry of --topic that has a copy is no mistake
+            wanted = replace(wanted, unread_topics={name: wanted.unread_topics[name] for name in failed})
         plan = transfer.plan(wanted := with_allowances(source, wanted, present, transfer.request), present)
         if failures := unrelated(source, transfer.client, plan) | (_given_up(plan) if self._follows else {}):
             transfer.fail(failures)
             plan = transfer.plan(wanted, present)
         plan.notes += _about_the_selection(plan, self.selection)
-        left_out = self._leftovers.intersection(wanted.names) - wanted.topics.keys()
-        plan.notes += [_LEFT_OUT.format(name) for name in sorted(left_out)]
+        plan.notes += [*map(_LEFT_OUT.format, sorted(self._orphans)), *map(_DELETED.format, deleted)]
+        if plan.request.opens and not (progress or plan.request.allow_risky):
+            plan.notes += map(_HAS_MEMBERS.format, groups_with_members(source, wanted, plan.admitted))
         return plan
 
     def take_up(self, plan: Plan, wait_ms: int) -> Plan:
@@ -110,6 +156,7 @@ class Migration:
 
         `wait_ms` limits the wait for the transactions in a topic that is reclaimed.
         """
+        self.note_fates(plan)
         if plan.topics_that_are(Standing.CLOSED, Standing.OPEN, Standing.DIVERGED):
             plan = reclaim(self.transfer, plan, self.survey, wait_ms)
         self.transfer.confirm(plan)
@@ -120,29 +167,28 @@ class Migration:
         copier, began_ms = self.copier, self.source.clock.wall_ms()
         copier.select(names)
         copier.catch_up(closing)
-        self._progress = {
-            name: Filling(topic.topic_id, complete_ms=began_ms, checked_ends=checked_ends)
-            for name, topic in copier.topics.items()
-            if (checked_ends := copier.checked_ends(name)) or topic.is_compacted
+        self._progress = {name: it for name, it in self._progress.items() if name in names} | {
+            name: Filling(it.topic_id, complete_ms=began_ms, checked_ends=copier.checked_ends(name), has_caught_up=True)
+            for name, it in copier.topics.items()
         }
 
     def forget_copier(self) -> None:
         """Go on from what the target has, and not from what the copier remembers."""
-        self.copier, self._progress = self.transfer.copier(ClusterSource(self.source), ()), {}
+        self.copier = self.transfer.copier(ClusterSource(self.source), ())
 
-    def note_progress(self) -> None:
-        """Store what a later run cannot see in the copies.
+    def note_progress(self, precision_ms: int = 0) -> None:
+        """Store what a later command cannot see in the copies. Their age is stored only with this precision.
 
         It then neither takes a compacted topic afresh without need, nor takes a deleted marker for a lost record.
         """
-        stored, topics = read_origins(self.transfer.client, self._progress), self.copier.topics
-        changed = {
-            name: self._progress[name]
-            for name, origin in stored.items()
-            if name in topics
-            and isinstance(origin, Filling)
-            and (topics[name].is_compacted or origin.checked_ends != self._progress[name].checked_ends)
-        }
+        changed = {}
+        for name, old in read_origins(self.transfer.client, self._progress).items():
+            topic = self.copier.topics.get(name)
+            if isinstance(old, Filling) and (topic or name not in self.transfer.recreated):
+                new = self._progress[name] if topic else replace(self._progress[name], checked_ends=old.checked_ends)
+                is_due = not old.has_caught_up or new.complete_ms - old.complete_ms >= precision_ms
+                if is_due or new.checked_ends != old.checked_ends or (topic and topic.is_compacted):
+                    changed[name] = new
         note_progress(self.transfer.client, changed)
 
     def compare_positions(self, plan: Plan, progress: Inventory, ends: Mapping[TopicPartition, int]) -> Plan:
@@ -153,9 +199,14 @@ class Migration:
             for name, topic in progress.topics.items()
             if (name, len(topic.ends) - 1) in ends and name in present.topics and present.topics[name].origin.is_filling
         }
-        standings = dict.fromkeys(topics.keys() & plan.admitted, Standing.FILLING)
+        ours = present.topics
+        stale = {name for name, it in progress.topics.items() if name in ours and is_stale(it, ours[name])}
+        standings = dict.fromkeys(topics.keys() & plan.admitted - stale, Standing.FILLING)
         found = Plan(replace(progress, topics=topics), present, plan.request, self.transfer.findings, standings)
         compare_positions(found)
+        for group, own in sorted((within(present.groups, stale) | within(progress.groups, stale)).items()):
+            found.positions.pop(group, None)
+            found.notes.append(f"group {group.name} keeps its offsets on the target while topic {min(own)[0]} is stale")
         return found
 
     def bring_positions(self, plan: Plan) -> list[str]:
@@ -183,8 +234,8 @@ class Migration:
         self.copy_records(plan.admitted)
         self.note_progress()
         copier, audience, wanted = self.copier, self.transfer.audience, plan.wanted
-        if not (self.compare_positions(plan, wanted, copier.ends).positions or wanted.markers):
-            for sentence in holders(self.source, behind(wanted, copier.positions)):
+        if not ((first := self.compare_positions(plan, wanted, copier.ends)).positions or wanted.markers):
+            for sentence in first.notes + holders(self.source, behind(wanted, copier.positions)):
                 audience.warn(sentence)
             return []
         held = copy_results(self.source, copier, wanted, wait_ms, audience.note)
@@ -203,24 +254,13 @@ class Migration:
 
 
 def stalled(plan: Plan, failures: Collection[str]) -> list[str]:
-    """Return the topics that have a copy which no longer follows them. They may have the results of any group."""
+    """Return the topics whose copies fail to follow them. They may have the output of any group.
+
+    A stale copy does not count: its topic is gone, and it holds back only the groups that have offsets in it.
+    """
     failed = {*plan.refused, *plan.admitted.intersection(failures)}.intersection(plan.wanted.names)
-    return sorted(
-        name for name in failed if name in plan.present.topics and plan.present.topics[name].origin.is_filling
-    )
-
-
-def _leftovers(wanted: Inventory, present: Inventory) -> set[str]:
-    """On the way back, return the source's unopened copies of topics that the target no longer has."""
-    ids = {each.topic_id for each in present.topics.values()}
-    if not any(each.origin.topic_id in ids for each in wanted.topics.values()):
-        return set()
-    return {name for name, each in wanted.topics.items() if each.origin.is_filling and name not in present.names}
-
-
-def _without_copies(inventory: Inventory, names: Collection[str]) -> Inventory:
-    topics = {name: it for name, it in inventory.topics.items() if not (name in names and it.origin.is_filling)}
-    return replace(inventory, topics=topics)
+    copies = {name for name, it in plan.present.topics.items() if it.origin.is_filling}
+    return sorted(name for name in failed & copies if plan.findings.fates.get(name, Fate.EXISTS) is Fate.EXISTS)
 
 
 def _given_up(plan: Plan) -> dict[str, str]:
@@ -231,19 +271,9 @@ def _given_up(plan: Plan) -> dict[str, str]:
 
 
 def _about_the_selection(plan: Plan, selection: Selection) -> list[str]:
-    """Name the idle exclusions, the copies without a source, and the groups that will span both clusters."""
+    """Name the idle exclusions, and the groups that will span both clusters."""
     wanted, present = plan.wanted, plan.present
     notes = [f"the source has no topic {each} to exclude" for each in selection.idle_exclusions(wanted.names)]
-    notes += [
-        f"the source no longer has topic {name}; `--finish --without-source --topic {name}` opens its copy"
-        for name, topic in sorted(present.topics.items())
-        if topic.origin.is_filling and name not in wanted.names and name not in plan.refused
-    ]
-    notes += [
-        f"topic {name} is closed on the target, and the source has deleted it; delete it on the target too"
-        for name, topic in sorted(present.topics.items())
-        if topic.origin.is_closed and name not in wanted.names
-    ]
     others = {name for name in wanted.names if name not in selection and not is_internal(name)}
     here, there = within(wanted.groups, plan.admitted), within(wanted.groups, others.difference(present.names))
     for group in sorted(here.keys() & there.keys()):

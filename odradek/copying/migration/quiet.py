@@ -6,11 +6,12 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 
 from odradek.client.admin.open_transactions import name_holders
+from odradek.client.groups.listing import list_groups
 from odradek.client.groups.view import view
 from odradek.copying.groups import FAILURES, within
 from odradek.copying.inventory.model import Inventory
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.group_offsets import fetch_offsets
+from odradek.network.client.group_offsets import fetch_many_offsets, fetch_offsets
 from odradek.network.protocol.api import ApiKey
 
 _STABLE_OFFSETS_VERSION = 7
@@ -60,7 +61,10 @@ def groups_with_members(source: ClusterClient, now: Inventory, names: Collection
 
 def _pending_offsets(source: ClusterClient, now: Inventory, names: Collection[str]) -> Iterator[str]:
     if source.versions(min(source.brokers()))[ApiKey.OFFSET_FETCH][1] >= _STABLE_OFFSETS_VERSION:
-        for group, positions in sorted(within(now.groups, names).items()):
-            offsets = {} if group.is_share else fetch_offsets(source, group.name, positions, stable=True)
-            if any(each.error for each in offsets.values()):
-                yield f"group {group.name} has offsets in an open transaction"
+        groups = {group.name: own for group, own in within(now.groups, names).items() if not group.is_share}
+        listed = list_groups(source).coordinators
+        together = fetch_many_offsets(source, {it: listed[it] for it in groups.keys() & listed}, stable=True)
+        for name, positions in sorted(groups.items()):
+            offsets = together.get(name) or fetch_offsets(source, name, positions, stable=True)
+            if any(each.error for place, each in offsets.items() if place[0] in names):
+                yield f"group {name} has offsets in an open transaction"

@@ -2,36 +2,42 @@
 
 | The target's topic | Steps |
 |---|---|
-| Is closed, and the source continues it | It is marked as being filled. |
+| Is closed, and the source continues it | Its groups are reset, and it is marked as being filled. |
 | Is open, and the source continues it | It is closed first. |
 | Has offsets that the source lacks | It is closed, their records are saved in another topic, and it is deleted. |
+| Is a stale copy | The same, but it refuses producers already. |
 
 Each step leaves a state from which a repeated command goes on.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 
+from odradek.client.admin.origins import read_origins
+from odradek.client.admin.special_topics import saved_name
+from odradek.client.admin.topics import current_ids
 from odradek.client.errors import CommandError
 from odradek.copying.copier.cluster_source import ClusterSource
 from odradek.copying.copier.marks import change_origins, closing_topics, delete_copy, merged
 from odradek.copying.copier.reading_back import has_all_records, is_same_batch, last_batches, last_committed
 from odradek.copying.copier.sides import SourceTopic, TopicFailure
+from odradek.copying.groups import Group, Positions, positions_text, within
 from odradek.copying.inventory.model import Inventory
 from odradek.copying.inventory.plan import Plan, Request, Standing
-from odradek.copying.inventory.topics import CLOSING, common_ends
+from odradek.copying.inventory.positions import NO_OFFSET
+from odradek.copying.inventory.topics import CLOSING, common_ends, is_disposable
 from odradek.copying.offsets import partitions_of
 from odradek.copying.settings import POLICY, RETENTION_BYTES, RETENTION_MS, UNLIMITED, TopicSettings
 from odradek.copying.transfer import Transfer
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.group_offsets import delete_group
 from odradek.network.protocol.origin_tags import ORIGINAL, Ancestor, Filling
 from odradek.network.protocol.uuids import ZERO_UUID
 
 _FOR_EVER = TopicSettings({POLICY: "delete", RETENTION_MS: UNLIMITED, RETENTION_BYTES: UNLIMITED}, {})
-_LONGEST_NAME = 249
 
 
 class _Suffix(ClusterSource):
@@ -64,7 +70,7 @@ def unrelated(source: ClusterClient, target: ClusterClient, plan: Plan) -> dict[
     theirs_last, unread = last_batches(ClusterSource(source), probes)
     return dict(failures + unread) | {
         each.topic: f"{each} has other records at offset {mark.base_offset} on the target than at the source, although "
-        "one is a copy of the other; delete it there, or leave it out"
+        "one is a copy of the other; delete it on the target, or leave it out"
         for each, mark in ours_last.items()
         if not is_same_batch(mark, theirs_last.get(each), plan.wanted.topics[each.topic].settings.is_compacted)
     }
@@ -73,6 +79,9 @@ def unrelated(source: ClusterClient, target: ClusterClient, plan: Plan) -> dict[
 def reclaim(transfer: Transfer, plan: Plan, survey: Callable[[], Plan], wait_ms: int) -> Plan:
     """Take the steps that the plan's topics need, after the confirmations. Returns the next plan."""
     client = transfer.client
+    for group, held, wanted in _resets(plan) if plan.request.reclaims else ():
+        if group.name in plan.present.active_groups and group in plan.wanted.groups and wanted != held:
+            raise CommandError(f"group {group.name} has members on the target, and cannot be reset; stop them first")
     transfer.confirm(plan, [each for each in plan.drifts if each.attribute == CLOSING])
     if names := plan.topics_that_are(Standing.OPEN, Standing.DIVERGED):
         ours, theirs = plan.present.topics, plan.wanted.topics
@@ -80,9 +89,12 @@ def reclaim(transfer: Transfer, plan: Plan, survey: Callable[[], Plan], wait_ms:
         with closing_topics(client, {name: ours[name].origin for name in names}, successors, wait_ms):
             transfer.confirm(plan := survey())  # producers may have written until now
     for name in plan.topics_that_are(Standing.DIVERGED):
-        if plan.present.topics[name].origin.is_closed:
-            _save_surplus(transfer, plan, name)
-            delete_copy(client, name)
+        if not (former := plan.present.topics[name]).origin.is_open:
+            if not is_disposable(name, plan.wanted.topics[name], former):
+                _save_surplus(transfer, plan, name)
+            if _is_unchanged(client, plan, name):
+                delete_copy(client, name)
+    _reset_groups(transfer, plan)
     transfer.fail(
         change_origins(client, {name: _refilled(plan, name) for name in plan.topics_that_are(Standing.CLOSED)})
     )
@@ -92,13 +104,50 @@ def reclaim(transfer: Transfer, plan: Plan, survey: Callable[[], Plan], wait_ms:
     return plan
 
 
+def _is_unchanged(client: ClusterClient, plan: Plan, name: str) -> bool:
+    """Whether no other command has opened, marked or replaced a topic of the target since the plan."""
+    ours, origin = plan.present.topics[name], read_origins(client, [name]).get(name, ORIGINAL)
+    return type(origin) is type(ours.origin) and current_ids(client, [name]) == {name: ours.topic_id}
+
+
+def _resets(plan: Plan) -> Iterator[tuple[Group, Positions, Positions]]:
+    """Yield the groups of the topics that become copies, with their offsets before and after the reset."""
+    for group, held in within(plan.present.groups, set(plan.topics_that_are(Standing.CLOSED, Standing.OPEN))).items():
+        theirs, is_known = plan.wanted.groups.get(group, {}), not (group.is_share or plan.wanted.unread_groups)
+        limits = {at: theirs.get(at, NO_OFFSET if is_known else own) for at, own in held.items()}
+        yield group, held, {at: limits[at] if limits[at][0] < own[0] else own for at, own in held.items()}
+
+
+def _reset_groups(transfer: Transfer, plan: Plan) -> None:
+    """Take the groups back to the source's offsets. Those that a reader of the copy commits later then stay.
+
+    A group is created anew where that loses nothing, so that it counts as such a reader only once it has members again.
+    """
+    for group, held, wanted in _resets(plan):
+        is_renewed = (
+            group.name in plan.present.used_groups and held == plan.present.groups[group] and not group.is_share
+        )
+        if group.name in plan.present.active_groups or (wanted == held and not is_renewed):
+            continue
+        if not _is_unchanged(transfer.client, plan, min(held)[0]):
+            return
+        if is_renewed:
+            delete_group(transfer.client, group.name)
+        for problem in transfer.bring_positions({group: wanted}):
+            transfer.audience.warn(problem)
+        if lost := positions_text({at: own for at, own in held.items() if wanted[at] == NO_OFFSET}):
+            transfer.audience.warn(
+                f"group {group.name} loses these offsets on the target, as the source has none: {lost}"
+            )
+
+
 def _refilled(plan: Plan, name: str) -> Filling:
     """The topic lacked nothing when the later of the two was opened."""
     theirs, ours = plan.wanted.topics[name], plan.present.topics[name]
     related = (one.origin for one, other in ((theirs, ours), (ours, theirs)) if one.origin.topic_id == other.topic_id)
     complete_ms = max((each.opened.complete_ms for each in related if each.opened), default=0)
     history = merged([Ancestor(ours.topic_id, ours.written), *theirs.origin.history, *ours.origin.history])
-    return Filling(theirs.topic_id, complete_ms=complete_ms, history=history)
+    return Filling(theirs.topic_id, complete_ms=complete_ms, history=history, has_caught_up=True)
 
 
 def _save_surplus(transfer: Transfer, plan: Plan, name: str) -> None:
@@ -108,8 +157,7 @@ def _save_surplus(transfer: Transfer, plan: Plan, name: str) -> None:
     surplus = dict(zip(partitions_of(name, len(starts)), map(range, starts, ours.written), strict=True))
     if not any(last_committed(ClusterSource(client), surplus)):
         return
-    suffix = f".saved-{ours.topic_id.hex()[:8]}"
-    saved = name[: _LONGEST_NAME - len(suffix)] + suffix
+    saved = saved_name(name, ours.topic_id)
     state = replace(ours, starts=starts, ends=ours.written, origin=ORIGINAL, settings=_FOR_EVER)
     wanted = Inventory("", plan.present.taken_ms, {name: state}, [name], declared=plan.present.declared)
     request = Request(
@@ -120,5 +168,7 @@ def _save_surplus(transfer: Transfer, plan: Plan, name: str) -> None:
     reader = ClusterSource(client)
     if problem or not all(has_all_records(reader, each, offsets, saved) for each, offsets in surplus.items()):
         reason = problem or "some are missing there"
-        raise CommandError(f"topic {name} stays closed, since its records cannot be saved in {saved}: {reason}")
-    transfer.audience.warn(f"the records of topic {name} that the source lacks are saved in topic {saved}")
+        raise CommandError(f"topic {name} stays on the target, since its records cannot be saved in {saved}: {reason}")
+    transfer.audience.warn(
+        f"the records of topic {name} that the source lacks are saved in topic {saved} on the target"
+    )

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from odradek.client.admin.open_transactions import LASTING_MS
+from odradek.client.admin.topics import current_ids
 from odradek.client.errors import CommandError
 from odradek.client.times import time_text
 from odradek.cluster_file.export import ACLS, QUOTAS
@@ -26,6 +27,7 @@ from odradek.copying.results import behind, holders
 from odradek.copying.settings import TOMBSTONE_MS
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ProtocolError
+from odradek.network.protocol.origin_tags import Fate
 from odradek.schemas.errors import RegistryError
 from odradek.timer.clock import pause
 from odradek.timer.worker import Worker
@@ -36,6 +38,8 @@ _IDLE_AFTER_MS, _IDLE_FACTOR = 5_000, 3.5
 """After so long without a new record, the rounds are so much rarer. A record is still copied within a second."""
 _PATIENCE_MS = 10_000
 """For how long a partition may be without a leader before its topic is left out of the rounds."""
+_AGE_PRECISION_MS = 300_000
+"""Each copy's age costs a write to ZooKeeper. It is also stored when the source fails, and when the command ends."""
 _DIGITS = re.compile(r"\d+")
 _RETRY_MS = 1_000
 _OUTAGES = (*FAILURES, ProtocolError, RegistryError)
@@ -59,6 +63,8 @@ class Status:
     """The topics whose copies have begun from nothing, and have not caught up yet."""
     lacks: Mapping[str, str]
     """See `Plan.lacks`."""
+    stale: Collection[str] = ()
+    """The failed topics that have been created again at the source."""
 
 
 class _Copied(NamedTuple):
@@ -67,6 +73,8 @@ class _Copied(NamedTuple):
     positions: Mapping[TopicPartition, int] = {}
     ends: Mapping[TopicPartition, int] = {}
     failures: Mapping[str, str] = {}
+    gone: Collection[str] = ()
+    """The plan's topics that the source has deleted since. They have not failed."""
 
 
 @dataclass
@@ -83,6 +91,8 @@ class Standby:
     _shape: object = None
     """What the last survey has found of both sides' topics. A change calls for the next."""
     _surveyed_ms: int = 0
+    _new: Collection[str] = ()
+    """The topics that the last survey has found first. They get until the next one to catch up."""
     _waiting: Inventory | None = None
     """Positions whose results have not been copied yet."""
 
@@ -91,10 +101,10 @@ class Standby:
         """It may be read from any thread."""
         plan, copied = self.plan, self._copied
         failed = {name: copied.failures[name] for name in plan.admitted.intersection(copied.failures)}
-        afresh = plan.admitted & self.migration.transfer.recreated.copy()
-        return Status(
-            self._complete_ms.copy(), self._problems.copy(), self._lags, plan.refused | failed, afresh, plan.lacks
-        )
+        afresh = plan.admitted.difference(self._new) & self.migration.transfer.recreated.copy()
+        stale = [name for name in plan.refused if plan.findings.fates.get(name) is Fate.RECREATED]
+        ages, problems = self._complete_ms.copy(), self._problems.copy()
+        return Status(ages, problems, self._lags, plan.refused | failed, afresh, plan.lacks, stale)
 
     def run(self) -> None:
         """Follow until every topic has been opened on the target, or until an exception such as KeyboardInterrupt."""
@@ -106,17 +116,20 @@ class Standby:
         busy_ms = noted_ms
         try:
             while (plan := self.plan).admitted or plan.refused or not plan.standings:
-                before = self._copied.positions
+                before, was_failing = self._copied.positions, RECORDS in self._problems
                 with self._attempt(RECORDS):
                     if plan is not followed:
                         self._change_over(followed, plan)
                         followed = plan
                     self._copy(plan)
                     if clock.monotonic_ms() - noted_ms >= DEFINITIONS_MS:
-                        migration.note_progress()
+                        migration.note_progress(_AGE_PRECISION_MS)
                         noted_ms = clock.monotonic_ms()
                 if RECORDS in self._problems:  # what was under way is unknown
                     migration.forget_copier()
+                    if not was_failing:
+                        with suppress(*_OUTAGES):
+                            migration.note_progress()
                 if self._copied.positions != before:
                     busy_ms = clock.monotonic_ms()
                 factor = _IDLE_FACTOR if clock.monotonic_ms() - busy_ms >= _IDLE_AFTER_MS else 1
@@ -129,22 +142,23 @@ class Standby:
         if _remembered(before).items() <= _remembered(plan).items():
             self.migration.copier.retry()
         else:
-            self.migration.note_progress()
+            self.migration.note_progress(_AGE_PRECISION_MS)
             self.migration.forget_copier()
 
     def _copy(self, plan: Plan) -> None:
         migration, began_ms = self.migration, self.migration.source.clock.wall_ms()
         migration.copy_records(plan.admitted)
         copier = migration.copier
-        if copier.failures and not copier.topics:  # an outage that begins within a round fails its topics
-            migration.source.metadata([])
-        self._copied = _Copied(copier.positions, copier.ends, dict(copier.failures))
-        migration.transfer.recreated.difference_update(copier.topics)
-        if not stalled(plan, copier.failures):  # a round without topics has not asked the source
+        ids = current_ids(migration.source, copier.failures)  # it raises if an outage has failed them
+        gone = {name for name, topic_id in ids.items() if topic_id != plan.wanted.topics[name].topic_id}
+        failures = {name: reason for name, reason in copier.failures.items() if name not in gone}
+        self._copied = _Copied(copier.positions, copier.ends, failures, gone)
+        migration.transfer.recreated.difference_update(copier.topics, gone)
+        if not stalled(plan, failures):  # a round without topics has not asked the source
             self._complete_ms[RECORDS] = began_ms if copier.topics else plan.wanted.taken_ms
 
     def _survey(self) -> int:
-        migration, progress = self.migration, None
+        migration, progress, self._new = self.migration, None, ()
         with self._attempt(DEFINITIONS):
             progress = migration.read_source(_PATIENCE_MS)
             self._show_lags(progress)
@@ -184,6 +198,8 @@ class Standby:
         transfer.findings.seen = seen
         alive = {*wanted.groups, *plan.present.groups}
         transfer.findings.committed = {it: own for it, own in transfer.findings.committed.items() if it in alive}
+        known = {(name, it.topic_id) for name, it in self.plan.wanted.topics.items()}
+        self._new = {name for name, it in wanted.topics.items() if (name, it.topic_id) not in known}
         transfer.recreated.update(plan.topics_that_are(Standing.MISSING, Standing.EMPTY))
         transfer.recreated.intersection_update(plan.admitted)
         for each in plan.lacks.values():
@@ -200,7 +216,7 @@ class Standby:
             pause(clock, ROUND_MS // 5)
         if blocking := stalled(self.plan, self._copied.failures):
             self._waiting = None
-            raise CommandError(f"they wait for topic {blocking[0]}, which may have their results")
+            raise CommandError(f"the copy of topic {blocking[0]} has failed, and it may hold those consumers' output")
         if marks:
             if clock.wall_ms() - waiting.taken_ms >= LASTING_MS:
                 for sentence in holders(migration.source, marks):
@@ -211,7 +227,10 @@ class Standby:
             return
         self._waiting = None
         plan, is_copied_afresh = self.plan, bool(migration.transfer.recreated)
-        is_planned = waiting.topics.keys() <= {*plan.standings, *plan.refused}
+        is_planned = waiting.taken_ms <= plan.wanted.taken_ms or waiting.topics.keys() <= {
+            *plan.standings,
+            *plan.refused,
+        }
         if is_copied_afresh or not is_planned or plan.admitted & waiting.unread_topics.keys():
             return  # the copy of some topic may lack results
         if refusals := migration.bring_positions(migration.compare_positions(self.plan, waiting, self._copied.ends)):
@@ -219,8 +238,8 @@ class Standby:
         self._complete_ms[POSITIONS] = waiting.taken_ms
 
     def _uncopied(self, waiting: Inventory) -> dict[TopicPartition, int]:
-        copied = self._copied.positions
-        return behind(waiting, {each: copied.get(each, -1) for each, _ in waiting.partitions(self.plan.admitted)})
+        copied, names = self._copied.positions, self.plan.admitted.difference(self._copied.gone)
+        return behind(waiting, {each: copied.get(each, -1) for each, _ in waiting.partitions(names)})
 
     def _show_lags(self, progress: Inventory) -> None:
         lags, self._lags = self._lags, self.migration.lags(progress, self.plan.admitted)

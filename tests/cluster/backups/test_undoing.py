@@ -45,7 +45,7 @@ def test_a_gap_is_one_empty_batch_with_the_last_offsets(shop, other):
     origin = other.origin("orders")
     assert (origin.ends, origin.new_starts, origin.may_lack) == ((3,), (1003,), True)
     assert batches(other, "orders") == [(0, 2, 2), (2, 1003, 0)]
-    assert other.cluster.committed("billing", "orders") == {0: 3}
+    assert other.cluster.committed("billing", "orders") == {0: 1003}
     assert "restored from this run before" in other.restore("--gap", 1000).err
     assert "its copy has been opened" in other.restore("--gap", 5, code=1).err
     assert (next_offset(other), next_offset(other, "empty")) == (1003, 1000)
@@ -97,7 +97,7 @@ def test_a_kill_before_the_opening_is_mended_only_by_the_same_command(shop, othe
         )
     other.restore("--topic", "orders", "--gap", 1000)
     assert batches(other, "orders") == [(0, 2, 2), (2, 1003, 0)]
-    assert (other.cluster.committed("billing", "orders"), next_offset(other)) == ({0: 3}, 1003)
+    assert (other.cluster.committed("billing", "orders"), next_offset(other)) == ({0: 1003}, 1003)
 
 
 def write(site, topic, partition, **times):

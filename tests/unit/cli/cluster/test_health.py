@@ -179,6 +179,7 @@ def test_leaders_that_are_not_where_they_belong() -> None:
 def test_uneven_leaders_are_awaited_only_on_request(options, looks, monkeypatch):
     pictures = [picture(partition(0, leader, [0, 1], [0, 1])) for leader in (1, 0)]
     monkeypatch.setattr(command, "cluster", nullcontext)
+    monkeypatch.setattr(command, "refusing_topics", lambda *_: {})
     monkeypatch.setattr(command, "look", lambda client: pictures.pop(0))
     done = CliRunner().invoke(odradek, f"cluster health -b 127.0.0.1:1 --wait-ms 60000 {options}")
     assert (done.exit_code, 2 - len(pictures)) == (0, looks), done.output
@@ -187,6 +188,7 @@ def test_uneven_leaders_are_awaited_only_on_request(options, looks, monkeypatch)
 @pytest.mark.parametrize(("options", "code"), [("", 0), ("--skew-warning 0", 1), ("--skew-warning 100", 0)])
 def test_uneven_leaders_are_shown_and_fail_only_on_request(options, code, monkeypatch):
     monkeypatch.setattr(command, "cluster", nullcontext)
+    monkeypatch.setattr(command, "refusing_topics", lambda *_: {})
     monkeypatch.setattr(command, "look", lambda client: picture(partition(0, 1, [0, 1], [0, 1])))
     done = CliRunner().invoke(odradek, f"cluster health -b 127.0.0.1:1 {options}")
     assert done.exit_code == code, done.output
