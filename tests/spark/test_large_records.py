@@ -33,7 +33,8 @@ def run_job(cluster, *arguments):
 
 
 def produce(cluster, topic, values):
-    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "message.max.bytes": 2**21})
+    settings = {"message.max.bytes": 2**21, "queue.buffering.max.messages": 10**6}
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, **settings})
     for value in values:
         producer.produce(topic, value)
     assert producer.flush(120) == 0
