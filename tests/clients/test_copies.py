@@ -30,7 +30,7 @@ from tests.support import kafka4, share_consumers, tiering, wire
 from tests.support.batches import iter_batches
 from tests.support.cluster import CLOCK, Cluster, running_cluster
 from tests.support.commands import run
-from tests.support.filling import copied, fetched_batches, fill, set_origin, start_request
+from tests.support.filling import ORIGIN_ID, copied, fetched_batches, fill, set_origin, start_request
 from tests.support.paths import ROOT
 from tests.support.polling import TIMEOUT_S, eventually
 from tests.support.prerequisites import require
@@ -260,34 +260,62 @@ def printed(*command):
     return found
 
 
-@ISOLATIONS
-@pytest.mark.parametrize("library", ["kafka-go", "sarama", "franz-go", "kafkajs", "java"])
-def test_another_client_reads_them(request, copies, library, isolation):
-    if library == "java":
+@pytest.fixture(params=["kafka-go", "sarama", "franz-go", "kafkajs", "java"])
+def reader_command(request):
+    if request.param == "java":
         source = ROOT / "tests" / "clients" / "java" / "Reader.java"
-        command = kafka.java_command(kafka.require(kraft.VERSION), str(source), tool=True)
-    elif library == "kafkajs":
-        command = [require("node", "nodejs"), request.getfixturevalue("node_reader")]
-    else:
-        command = [request.getfixturevalue("go_reader"), library]
+        return kafka.java_command(kafka.require(kraft.VERSION), str(source), tool=True)
+    if request.param == "kafkajs":
+        return [require("node", "nodejs"), request.getfixturevalue("node_reader")]
+    return [request.getfixturevalue("go_reader"), request.param]
+
+
+@ISOLATIONS
+def test_another_client_reads_them(copies, reader_command, isolation):
     lasts = [f"{topic}:{last}" for topic, last in copies.lasts().items()]
-    assert printed(*command, copies.cluster.bootstrap, isolation, *lasts) == copies.expected
+    assert printed(*reader_command, copies.cluster.bootstrap, isolation, *lasts) == copies.expected
 
 
-def test_kafka_go_waits_at_a_last_gap_without_starting_again(copies, go_reader):
-    cluster = copies.cluster
+def ending_with_gaps(cluster):
+    """An open copy with the records 0 to 2, whose next record gets the offset 6."""
     set_origin(cluster, topic := cluster.create_topic(assignment=[[0]]))
-    fill(cluster, topic, 0, copied(0, 1, 2, size=0), gap_batch(3, 4), gap_batch(4, 5))
-    command = [go_reader, "kafka-go", cluster.bootstrap, "read_committed", f"{topic}:5"]
+    fill(cluster, topic, 0, copied(0, 1, 2, size=0), gap_batch(3, 4), gap_batch(4, 6))
+    assert set_origin(cluster, topic, Opened(ORIGIN_ID, (6,))) is None
+    return topic
+
+
+def write_later(cluster, topic):
+    wire.pause(2)
+    assert wire.produce(cluster.brokers[0], topic, wire.batch([b"6"])).base_offset == 6
+
+
+def test_another_client_waits_at_a_last_gap_and_delivers_nothing_for_it(copies, reader_command):
+    topic = ending_with_gaps(copies.cluster)
+    command = [*reader_command, copies.cluster.bootstrap, "read_committed", f"{topic}:6"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as reader:
         try:
             lines = [reader.stdout.readline() for _ in range(3)]
-            wire.pause(2)
-            fill(cluster, topic, 5, copied(5, size=0))
+            write_later(copies.cluster, topic)
             lines.append(reader.stdout.readline())
         finally:
             reader.kill()
-    assert [int(each.split()[1]) for each in lines] == [0, 1, 2, 5]
+    assert [int(each.split()[1]) for each in lines] == [0, 1, 2, 6]
+
+
+@ISOLATIONS
+@pytest.mark.parametrize("read", [with_confluent, with_kafka_python, with_aiokafka])
+def test_a_python_client_delivers_nothing_for_a_last_gap(copies, read, isolation):
+    topic = ending_with_gaps(copies.cluster)
+    with contextlib.closing(read(copies.cluster.bootstrap, isolation, topic)) as records:
+        offsets = [offset for offset, _ in itertools.islice(records, 3)]
+        write_later(copies.cluster, topic)
+        assert [*offsets, next(records)[0]] == [0, 1, 2, 6]
+
+
+def test_the_own_consumer_delivers_nothing_for_a_last_gap(copies):
+    topic = ending_with_gaps(copies.cluster)
+    for options, offsets in ((["--from-beginning"], "0 1 2 "), (["--last", "1"], "2 ")):
+        assert run("consume", topic, *options, "-e", "-f", "%o ", "-b", copies.cluster.bootstrap).out == offsets
 
 
 @ISOLATIONS
