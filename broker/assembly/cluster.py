@@ -27,7 +27,7 @@ from odradek.broker.requests.dispatcher import Dispatcher
 from odradek.broker.requests.fetch.isolation import end_waits
 from odradek.broker.requests.parking import Cause
 from odradek.broker.requests.registry import handlers_for
-from odradek.controller.channel.manager import ChannelManager
+from odradek.controller.channel.manager import ChannelManager, LocalAddress
 from odradek.controller.channel.manager import connector as broker_connector
 from odradek.controller.config import ControllerConfig
 from odradek.controller.controller import Controller
@@ -111,10 +111,11 @@ def make_controller(
     settings: ControllerConfig,
     watch: FeatureListener,
     is_candidate: Callable[[], bool],
+    local_address: LocalAddress,
 ) -> Controller:
     """Build this broker's controller. The caller starts and stops it."""
     config, clock = context.config, context.clock
-    connect = broker_connector(settings, clock, context.peer_security.to_controller, context.peer_check)
+    connect = broker_connector(settings, clock, context.peer_security.to_controller, context.peer_check, local_address)
     timeout_ms = config["zookeeper.connection.timeout.ms"] or config["zookeeper.session.timeout.ms"]
     return Controller(
         info,

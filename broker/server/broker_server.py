@@ -408,7 +408,15 @@ class BrokerServer:
         self._parts.add("record of the stop", self._departure.record)
         self.log_manager.on_clean_stop = lambda directory, logs: doubts.store(stop.zxid, directory, logs)
         settings = self.controller_settings = controller_config(config)
-        controller = make_controller(context, self.scheduler, info, settings, self.feature_listener, self._is_candidate)
+        controller = make_controller(
+            context,
+            self.scheduler,
+            info,
+            settings,
+            self.feature_listener,
+            self._is_candidate,
+            self.socket_server.local_address,
+        )
         self.controller = context.controller = controller
         self._parts.add("controller", self._departure.leave, after=_ZOOKEEPER)  # so it stops after the log manager
         controller.startup()

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Protocol
 
 from odradek.controller.channel.interface import ResponseCallback
+from odradek.controller.channel.own_broker import ADVERTISED_CONNECT_MS, OwnBrokerConnection
 from odradek.controller.config import ControllerConfig
 from odradek.controller.zk.znodes.payloads import BrokerInfo
 from odradek.network.client.connection import CorrelationIds
@@ -53,6 +54,8 @@ class BrokerConnection(Protocol):
 
 # Opens a connection to a broker; raises OSError.
 Connect = Callable[[BrokerInfo], BrokerConnection]
+LocalAddress = Callable[[str], tuple[str, int] | None]
+"""Where this process reaches one of its own listeners, if that is bound."""
 
 
 class BrokerChannel:
@@ -229,7 +232,11 @@ class ChannelManager:
 
 
 def connector(
-    config: ControllerConfig, clock: Clock, wrap: SocketWrapper | None = None, check: PeerCheck | None = None
+    config: ControllerConfig,
+    clock: Clock,
+    wrap: SocketWrapper | None = None,
+    check: PeerCheck | None = None,
+    local_address: LocalAddress = lambda listener: None,
 ) -> Connect:
     """How to reach a broker: its control-plane or inter-broker listener; `wrap` adds TLS or SASL.
 
@@ -242,18 +249,26 @@ def connector(
         endpoint = broker.endpoint(config.control_listener)
         if endpoint is None:
             raise OSError(f"broker {broker.id} has no listener {config.control_listener}")
-        return PeerConnection(
-            endpoint.host,
-            endpoint.port,
-            str(config.broker_id),
-            clock,
-            config.controller_socket_timeout_ms,
-            config.request_timeout_ms,
-            correlation_ids=ids.setdefault(broker.id, CorrelationIds()),
-            wrap=wrap,
-            check=check,
-            broker_id=broker.id,
-            openings=openings,
-        )
+
+        def at(address: tuple[str, int], connect_timeout_ms: int) -> PeerConnection:
+            """Whatever the address, TLS and Kerberos expect the advertised name."""
+            return PeerConnection(
+                *address,
+                str(config.broker_id),
+                clock,
+                connect_timeout_ms,
+                config.request_timeout_ms,
+                correlation_ids=ids.setdefault(broker.id, CorrelationIds()),
+                wrap=None if wrap is None else lambda sock, _: wrap(sock, endpoint.host),
+                check=check,
+                broker_id=broker.id,
+                openings=openings,
+            )
+
+        advertised, timeout_ms = (endpoint.host, endpoint.port), config.controller_socket_timeout_ms
+        if broker.id != config.broker_id or (local := local_address(config.control_listener)) == advertised:
+            return at(advertised, timeout_ms)
+        first = at(advertised, min(timeout_ms, ADVERTISED_CONNECT_MS))
+        return first if local is None else OwnBrokerConnection(first, at(local, timeout_ms))
 
     return connect

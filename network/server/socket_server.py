@@ -159,6 +159,16 @@ class SocketServer:
             return int(sock.getsockname()[1])
         return {each.name: each.port for each in self._config.listeners}[listener]
 
+    def local_address(self, listener: str) -> tuple[str, int] | None:
+        """Where this machine reaches a listener; None unless it is bound."""
+        try:
+            sock = self._sockets[listener]
+            host, port = sock.getsockname()[:2]
+            is_ipv6_only = host == "::" and sock.getsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY)
+        except (KeyError, OSError):
+            return None
+        return "::1" if is_ipv6_only else "127.0.0.1" if host in ("0.0.0.0", "::") else host, port
+
     def connection_count(self) -> int:
         return self.quotas.total
 

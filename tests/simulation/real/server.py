@@ -106,6 +106,9 @@ class SimServer:
         if not self._processor.offer(end, "127.0.0.1"):
             end.close()
 
+    def local_address(self, listener: str) -> tuple[str, int]:
+        return self.address
+
     def bound_port(self, listener: str) -> int:
         return self.address[1]
 
