@@ -61,8 +61,9 @@ def answer(
             if _SOFTWARE.fullmatch(text) is None:
                 raise ApiError(ErrorCode.INVALID_REQUEST)
         _check_destination(broker, request)
-        connection.software_name = request.client_software_name
-        connection.software_version = request.client_software_version
+        if not is_tagged(request):  # a peer's check negotiates nothing, so new features need not close its connection
+            connection.software_name = request.client_software_name
+            connection.software_version = request.client_software_version
     features = broker.features
     implied = IMPLIED if features.has_kafka4 else {}
     levels, supported = {**features.levels, **implied}, {**features.supported, **implied}

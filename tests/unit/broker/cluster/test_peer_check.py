@@ -1,5 +1,6 @@
 """A connection between brokers sends no request to another broker than the one that it was meant for."""
 
+import select
 from contextlib import closing
 
 import pytest
@@ -10,6 +11,7 @@ from odradek.broker.cluster.metadata_cache import Node
 from odradek.network.client.peer_check import PeerCheck
 from odradek.network.client.peer_connection import PeerConnection
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.protocol.messages.stop_replica import StopReplicaRequest
 from odradek.network.socket_wrappers import ConnectionFailed
@@ -44,6 +46,16 @@ def test_another_broker_or_cluster_gets_no_request_and_is_logged_once(broker, ca
         assert sum("leads to" in message for message in caplog.messages) == 1
     with connect(broker, context.peer_check, context.broker_id) as connection:
         assert connection.call(MetadataRequest(), 9).cluster_id == context.cluster_id
+
+
+def test_a_new_feature_closes_the_connections_of_clients_and_not_of_peers(broker):
+    context = broker.context
+    with connect(broker, context.peer_check, context.broker_id) as peer, connect(broker, None, -1) as client:
+        peer.call(MetadataRequest(), 9)
+        client.call(ApiVersionsRequest(client_software_name="test", client_software_version="1"), 3)
+        broker.server.socket_server.close_negotiated()
+        assert select.select([client], [], [], 30)[0]
+        assert peer.call(MetadataRequest(), 9).cluster_id == context.cluster_id
 
 
 def test_the_coordinators_check_their_peers(broker, monkeypatch):
