@@ -70,7 +70,9 @@ class AclRule(NamedTuple):
 
     @property
     def storage_fault(self) -> str | None:
-        """Why a cluster with ZooKeeper cannot store it, although Kafka 4 can."""
+        """Why a cluster with ZooKeeper cannot store it, although Kafka 4 or an earlier release can."""
+        if is_subnet(self.host) and subnet_refusal(self.host, ()):
+            return "its host is a malformed subnet"
         if _NO_ZNODE.search(self.name):
             return "ZooKeeper cannot store the name of its resource"
         return "Kafka 3.9 lacks its operation" if self.operation == "two-phase-commit" else None

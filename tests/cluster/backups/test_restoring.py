@@ -7,7 +7,7 @@ from confluent_kafka import Consumer
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 
 import odradek
-from odradek.client.admin.acls import AclRule, create_acls
+from odradek.client.admin.acls import AclRule, create_acls, list_acls
 from odradek.copying.transfer import Transfer
 from tests.support import wire
 from tests.support.backups import DAY_MS, Site, after_call, earlier_by
@@ -233,3 +233,21 @@ def test_the_plan_knows_which_acls_a_broker_can_store(site, name):
     with site.client() as client:
         ((code, _),) = create_acls(client, [rule])
     assert bool(code) == bool(rule.storage_fault)
+
+
+def test_a_subnet_is_restored_and_a_malformed_one_of_an_earlier_release_is_left_out(site, other, monkeypatch):
+    def read_as_malformed(*fields, read=AclRule.of):
+        rule = read(*fields)
+        return rule._replace(host="10/8") if rule.principal == "User:alice" else rule
+
+    site.fill("orders", "a")
+    site.acl("add --principal User:ANONYMOUS --operation all --topic *")
+    for each in (ALICE_READS, EVE_IS_DENIED):
+        site.acl(f"add {each} --host 10.0.0.0/8")
+    with monkeypatch.context() as patch:
+        patch.setattr(AclRule, "of", read_as_malformed)
+        site.create()
+    assert "left out, because its host is a malformed subnet" in other.restore().err
+    with other.client() as client:
+        hosts = {each.principal: each.host for each in list_acls(client.call_any)}
+    assert (hosts, other.values("orders")) == ({"User:ANONYMOUS": "*", "User:eve": "10.0.0.0/8"}, ["a"])
