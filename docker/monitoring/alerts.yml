@@ -233,6 +233,21 @@ groups:
         annotations:
           summary: "Group {{ $labels.consumergroup }} makes no progress in {{ $labels.topic }}-{{ $labels.partition }}"
           runbook_url: docs/operations/stuck-consumer.md#find-the-record
+      - alert: OdradekGroupStopped
+        # A service has had members for most of the last day, and has seldom been without them for ten minutes.
+        # A nightly job fails the first test, an hourly one the second, and an abandoned group soon fails the first.
+        expr: >-
+          sum without (topic, partition) (max without (instance) (max_over_time(kafka_consumergroup_lag{job="odradek"}[2m])))
+          > 1 + sum without (topic, partition) (min without (instance) (min_over_time(kafka_consumergroup_lag[1h])))
+          and max without (instance) (max_over_time(kafka_consumergroup_members[10m])) == 0
+          and avg_over_time((max without (instance) (max_over_time(kafka_consumergroup_members[10m])) > bool 0)[1d:5m]) > 0.5
+          and changes((max without (instance) (max_over_time(kafka_consumergroup_members[10m])) > bool 0)[1d:5m]) < 6
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.consumergroup }} has no members any more, and its lag has grown to {{ $value }}"
+          runbook_url: docs/monitoring/metrics.md#a-group-has-stopped
       - alert: OdradekGroupRebalancing
         # A rolling deployment takes up to four generations for each member, however long it lasts.
         # A scheduled job also joins and leaves again and again, so a group that becomes empty needs a stuck partition.

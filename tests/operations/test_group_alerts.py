@@ -11,7 +11,7 @@ from tests.operations.test_monitoring import MONITORING
 from tests.support.prerequisites import require
 
 MINUTES = 200
-STUCK, REBALANCING = "OdradekConsumerStuck", "OdradekGroupRebalancing"
+STUCK, REBALANCING, STOPPED = "OdradekConsumerStuck", "OdradekGroupRebalancing", "OdradekGroupStopped"
 OF_PARTITIONS = {
     "offset": "kafka_consumergroup_current_offset",
     "lag": "kafka_consumergroup_lag",
@@ -46,6 +46,18 @@ def deployment(minutes, generations, start=30):
 STANDS_STILL = {"offset": lambda at: 100 * min(at, 30), "lag": lambda at: 5 + 100 * since(30, at)}
 SCHEDULED = {"generation": lambda at: 2 * (since(30, at) // 5), "members": lambda at: int(at % 5 == 0)}
 NO_PROGRESS = {"offset": lambda at: 7, "lag": lambda at: 50}
+
+
+def runs(is_running):
+    """A group that has a member at these minutes, and then drains its topic."""
+
+    def last_run(at):
+        return next((each for each in range(at, 0, -1) if is_running(each)), 0)
+
+    members = {"members": lambda at: int(is_running(at)), "assigned": lambda at: int(is_running(at))}
+    return members | {"offset": lambda at: 100 * last_run(at), "lag": lambda at: 100 * (at - last_run(at))}
+
+
 SILENT = {
     "healthy": {},
     "a rolling restart": {"coordinator": restarts},
@@ -66,8 +78,11 @@ SILENT = {
         "lag": lambda at: 10 if 60 <= at < 69 else 1,
     },
     "a topic that the group no longer reads": STANDS_STILL | {"assigned": lambda at: int(at <= 30)},
-    "a group that has stopped": STANDS_STILL
-    | {"assigned": lambda at: int(at <= 30), "members": lambda at: int(at <= 30)},
+    "an abandoned group": runs(lambda at: False),
+    "a nightly job": runs(lambda at: 100 <= at < 160),
+    "a job that runs for five minutes in each hour": runs(lambda at: 30 <= at % 60 < 35),
+    "a service that is away for twelve minutes": runs(lambda at: not 60 <= at < 72),
+    "a service that has stopped with its producers": runs(lambda at: at <= 60) | {"lag": lambda at: 1},
     "a consumer that falls behind": {"lag": lambda at: 100 * at},
     "a consumer that commits every twelve minutes": {"offset": lambda at: at // 12, "lag": lambda at: 5 + at},
     "a job that drains its topic every five minutes": SCHEDULED | {"offset": lambda at: 100 * (at // 5)},
@@ -77,6 +92,8 @@ SILENT = {
     },
 }
 FIRING = {
+    "a dead service": (STOPPED, 43, 48, runs(lambda at: at <= 30)),
+    "a dead service during a rolling restart": (STOPPED, 73, 79, runs(lambda at: at <= 60) | {"coordinator": restarts}),
     "a stuck consumer": (STUCK, 43, 48, STANDS_STILL),
     "a stuck consumer during a rolling restart": (STUCK, 43, 49, STANDS_STILL | {"coordinator": restarts}),
     "a consumer that is back only every five minutes": (
