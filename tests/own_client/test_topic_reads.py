@@ -367,6 +367,18 @@ assert not {{"pandas", "pyspark"}} & sys.modules.keys()
     subprocess.run([sys.executable, "-c", program], env=os.environ | python_environment(), check=True)
 
 
+def test_plain_json_needs_no_other_extra():
+    program = """
+import sys
+sys.modules.update(dict.fromkeys(["fastavro", "fastjsonschema", "google", "jsonschema", "pyspark", "referencing"]))
+import odradek.cli.records.files.export, odradek.cli.records.files.parquet_input, pyarrow
+from odradek import read_topic, write_topic
+from odradek.frames.schemas.encoding.json_text import as_json
+assert as_json(pyarrow.array([{"a": 1}])).to_pylist() == [b'{"a":1}']
+"""
+    subprocess.run([sys.executable, "-c", program], env=os.environ | python_environment(), check=True)
+
+
 def test_the_import_loads_nothing_more_and_a_missing_extra_is_named():
     program = """
 import sys

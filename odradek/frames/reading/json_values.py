@@ -22,6 +22,7 @@ from odradek.frames.schemas.columnar.arrays import MISFITS, valid_of
 from odradek.frames.schemas.columnar.program import Program
 from odradek.frames.schemas.decoding import in_order
 from odradek.frames.schemas.framing import spans_of
+from odradek.frames.schemas.json_schema.checks import no_validator
 from odradek.frames.schemas.json_schema.plan import Target, json_program
 from odradek.frames.schemas.shapes import FieldError
 from odradek.network.inputs.json_text import as_written
@@ -92,7 +93,7 @@ class JsonValues:
     def _by_loop(self, data: Any, spans: Int64s, rows: Int64s) -> tuple[list[tuple[Int64s, pa.Array]], Int64s]:
         """Return the rows that the compiled loop has read, with their values, and the rows that it has refused."""
         if self._program is None or self._program[0] is not self._target:
-            self._program = self._target, json_program(self._node, lambda _: lambda _: None, self._target)
+            self._program = self._target, json_program(self._node, no_validator, self._target)
         program, is_left = self._program[1], np.ones(len(rows), np.bool_)
         parts = list(program.read(data, spans.take(rows, axis=0))) if program else []
         for positions, _ in parts:

@@ -10,6 +10,7 @@ import numpy as np
 import pyarrow as pa
 
 from odradek.frames.records.columns import Int64s
+from odradek.frames.schemas.json_schema.checks import no_validator
 from odradek.frames.schemas.json_schema.plan import json_program
 from odradek.schemas.json_schema.form import NOTHING, Node
 
@@ -17,7 +18,7 @@ from odradek.schemas.json_schema.form import NOTHING, Node
 def undeclared_finder(kind: pa.DataType) -> Callable[[Any, Int64s], str | None]:
     """Return a function from valid JSON payloads to the path of the first property that this type lacks."""
     node = _closed(kind)
-    program = json_program(node, lambda _: lambda _: None, None)
+    program = json_program(node, no_validator, None)
 
     def find(data: Any, spans: Int64s) -> str | None:
         is_left = np.ones(len(spans), np.bool_)

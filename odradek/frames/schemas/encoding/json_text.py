@@ -17,7 +17,7 @@ from odradek.frames.schemas.encoding import pieces as p
 from odradek.frames.schemas.encoding import values as v
 from odradek.frames.schemas.encoding.pieces import Pieces
 from odradek.frames.schemas.encoding.values import Values, Write
-from odradek.frames.schemas.json_schema.checks import Checks, Kind
+from odradek.frames.schemas.json_schema.checks import Checks, Kind, no_validator
 from odradek.frames.schemas.json_schema.decoder import JsonDecoder
 from odradek.frames.schemas.json_schema.plan import json_program
 from odradek.frames.schemas.json_schema.readers import ArrayReader, MapReader, Reader, RecordReader
@@ -26,7 +26,6 @@ from odradek.frames.schemas.shapes import FieldError
 from odradek.schemas.json_schema.digits import finite_number
 from odradek.schemas.json_schema.form import Node
 from odradek.schemas.json_schema.translations import kept_validator, translation
-from odradek.schemas.json_schema.validation import matcher, translated
 from odradek.schemas.registry.client import Schema
 
 _QUOTE, _BACKSLASH, _SPACE = b'"\\ '
@@ -84,7 +83,7 @@ def plain_json(values: Values) -> pa.Array:
 
 @functools.lru_cache(maxsize=32)
 def _plain_writer(kind: pa.DataType) -> Write:
-    return _Planner(Checks(translated({}, ())[1])).value([], None, kind)
+    return _Planner(Checks(no_validator)).value([], None, kind)
 
 
 class _Planner:
@@ -179,6 +178,8 @@ def _property(schema: Node, name: str | None) -> list[Node]:
 
 
 def _has_pattern(schemas: list[Node], name: str) -> bool:
+    from odradek.schemas.json_schema.validation import matcher  # plain JSON must not need the extra `schemas`
+
     return any(matcher(pattern).search(name) for each in schemas for pattern in each.get("patternProperties", ()))
 
 

@@ -71,6 +71,11 @@ def _match(pattern: bytes, is_wanted: bool, texts: pa.Array) -> None:
         arrays.refuse(matches.to_numpy(zero_copy_only=False) != is_wanted)
 
 
+def no_validator(_: Node) -> Callable[[Any], Any]:
+    """Stands in for the compiler of validators if the loop checks all of a schema. It needs no package of an extra."""
+    return lambda _: None
+
+
 class Checks:
     """Builds the checks of whole arrays for the subschemas of one schema. `compile` gives the validator of one."""
 
