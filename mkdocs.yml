@@ -71,6 +71,7 @@ nav:
       - Coming from kcat and rpk: command-line/kcat-and-rpk.md
       - Kafka's tools in the image: command-line/kafka-tools.md
   - Data frames:
+      - Overview: frames/README.md
       - Reading a topic: frames/reading.md
       - Writing a frame: frames/writing.md
   - Schema registry:

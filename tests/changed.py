@@ -76,7 +76,7 @@ LONG_SUITES = {
     "controller/zk/": "zookeeper",
     "broker/console/": "console",
     "odradek/": "cluster installation",
-    "examples/": "installation",
+    "docs/frames/ examples/": "installation",
     "odradek/cli/": "clients operations",
     "odradek/registry/ odradek/schemas/ odradek/cli/schemas/": "registry",
     "spark_jobs/ odradek/frames/ odradek/schemas/": "spark spark-tables spark-versions",

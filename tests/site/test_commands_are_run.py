@@ -41,6 +41,7 @@ RUN = {
     "docs/command-line/copy.md": "tests/operations/test_command_line_pages.py::test_copy",
     "docs/command-line/files.md": "tests/operations/test_command_line_pages.py::test_files",
     "docs/command-line/schemas.md": "tests/clients/test_schemas_page.py::test_the_page",
+    "docs/frames/README.md": "tests/installation/test_data_frames.py::test_the_page",
     "docs/registry/README.md": "tests/registry/test_serializers.py::test_the_first_steps_of_the_page",
     "docs/security/README.md": "tests/cluster/test_dev_secure.py::test_the_first_steps_of_the_page",
     "docs/security/acls.md": REFERENCE,
