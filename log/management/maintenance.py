@@ -143,7 +143,7 @@ class LogMaintenance:
         for log_dir, logs in self._by_dir(path):
             with self._writing(log_dir.path, log_dir.recovery_points):
                 log_dir.stored_recovery_points.replace(
-                    (log.topic_partition, log.recovery_point) for log in logs if self._table.holds(log)
+                    (log.topic_partition, _lasting_point(log)) for log in logs if self._table.holds(log)
                 )
 
     def checkpoint_log_start_offsets(self, path: str | None = None) -> None:
@@ -168,7 +168,7 @@ class LogMaintenance:
             if logs := [log for log in limits if log.parent_dir == log_dir.path]:
                 with self._writing(log_dir.path, log_dir.recovery_points):
                     log_dir.stored_recovery_points.update(
-                        (log.topic_partition, min(log.recovery_point, limits[log]))
+                        (log.topic_partition, min(_lasting_point(log), limits[log]))
                         for log in filter(self._table.holds, logs)
                     )
 
@@ -212,3 +212,12 @@ class LogMaintenance:
         for log_dir in self._live_dirs():
             if path is None or log_dir.path == path:
                 yield log_dir, self._table.in_dir(log_dir.path)
+
+
+def _lasting_point(log: PartitionLog) -> int:
+    """The recovery point for a checkpoint. One that has only followed the log start offset waits until that is stored.
+
+    The records below it may never have been synced, and a start after a loss of power would miss them.
+    """
+    point = log.recovery_point
+    return point if point > log.log_start_offset else min(point, log.start_file.stored_start)

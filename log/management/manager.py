@@ -244,12 +244,14 @@ class LogManager:
         return [log for log in map(self.get_log, loaded) if log is not None]
 
     def _open_found(self, replay: Replay, directory: str, options: LoadOptions) -> PartitionLog | None:
-        """Open a log, unless it is incomplete."""
+        """Open a log, unless it is incomplete. That is judged first, since it needs no room."""
         (tp, kind), names = parse_dir_name(os.path.basename(directory)), file_names(directory)
         if kind is DirectoryKind.CURRENT and not self.incomplete.admits(replay, directory, names, options):
             return None
         if tp in self.incomplete.ends:  # it has been put back, so the last stop says nothing about it
             options = replace(options, clean=False)
+        if kind is DirectoryKind.CURRENT and not options.clean:
+            replay.room.require()
         return self._open(directory, options, names)
 
     def _open(self, directory: str, options: LoadOptions, names: list[str] | None = None) -> PartitionLog:

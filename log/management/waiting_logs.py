@@ -66,8 +66,6 @@ class WaitingLogs:
         try:
             free = self.replay.room.free()
             if watched(os.path.isdir, directory) and self.replay.catch_up(directory):
-                if not options.clean:
-                    self.replay.room.require()
                 return self._open_log(directory, options)
             self._report_change(directory)
         except (OSError, StorageError) as error:
@@ -119,9 +117,10 @@ class WaitingLogs:
         room, self._retries = self.replay.room, self._retries + 1
         room.kept, free = CHECKPOINT_BYTES, room.free()
         for tp, (directory, options, was_free) in sorted(self._attempts.items()):
-            is_due = free >= was_free + CHECKPOINT_BYTES or not self._retries % BLIND_RETRY
-            if is_due and (log := self.open(directory, options)) is not None:
+            if free < was_free + CHECKPOINT_BYTES and self._retries % BLIND_RETRY:
+                continue
+            del self._attempts[tp]  # `open` notes another, unless the log now waits for its files
+            if (log := self.open(directory, options)) is not None:
                 take(log)
-                del self._attempts[tp]
                 self._log_dir.waiting.remove(tp)
                 logger.info("%s: recovered the log, since there is room again", tp)

@@ -32,7 +32,7 @@ from tests.unit.log.harness import append, contents
 
 PARTITIONS = [TopicPartition("t", number) for number in range(3)]
 STEPS, LARGE, KEYS = 30, 700, 3
-DECISIVE = re.compile(r"journal|\.log(\.swap|\.cleaned)?$|log-start(-offset-checkpoint)?$")
+DECISIVE = re.compile(r"journal|\.log(\.swap|\.cleaned)?$|log-start(-offset-checkpoint)?$|recovery-point.*point$")
 RESTARTS_CUT = 0.08
 """The share of the starts that lose their power too."""
 

@@ -1,5 +1,6 @@
 """An only replica that lacks synced records is not opened until its files are back, or its records are given up."""
 
+import errno
 import os
 import shutil
 from dataclasses import replace
@@ -8,11 +9,13 @@ import pytest
 
 from odradek.log.journal.layout import BLOCK, JOURNAL_FILE
 from odradek.log.recovery.last_run import LOST_ENDS_FILE
+from odradek.log.recovery.room import Room
 from tests.simulation.power.machine import CONFIG, SETTINGS, Machine
 from tests.unit.log.harness import append, contents
-from tests.unit.log.management.manager_harness import A0, A1
+from tests.unit.log.management.manager_harness import A0, A1, new
 from tests.unit.log.recovery.test_journal_replay import VALUES, Crashed, write
 from tests.unit.log.recovery.test_journal_replay import small_journal as small_journal
+from tests.unit.log.recovery.test_no_room import retried
 from tests.unit.log.recovery.test_only_copy import tree
 
 
@@ -111,6 +114,42 @@ def test_a_directory_that_has_a_journal_takes_another_under_the_name_of_a_salvag
 def test_damage_holds_no_log(crashed):
     crashed.segment.write_bytes(crashed.whole[:-1] + b"?")
     assert start(crashed.root).manager.get_log(A0).log_end_offset == len(VALUES)
+
+
+def test_a_power_cut_while_unsynced_records_are_being_deleted_holds_no_log(tmp_path):
+    machine = start(tmp_path, config := replace(CONFIG, syncs_by_default=False))
+    log = new(machine.manager, A0)
+    for value in VALUES:
+        append(log, value)
+    log.offsets.update_high_watermark(log.log_end_offset)
+    log.offsets.maybe_increment_log_start_offset(3, "a test")
+    machine.manager.maintenance.checkpoint_recovery_points()
+    machine.kill()
+    os.truncate(log.active_segment.path, 0)
+    assert start(tmp_path, config).manager.get_log(A0) is not None
+
+
+def no_room(*_):
+    raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+
+def test_a_full_disk_does_not_hide_that_records_are_missing(crashed, monkeypatch):
+    os.truncate(crashed.segment, 10)
+    monkeypatch.setattr(Room, "require", no_room)
+    manager = start(crashed.root).manager
+    assert (list(manager.incomplete.held), manager.waiting()) == ([A0], set())
+
+
+def test_a_log_that_is_shortened_while_it_waits_for_room_is_opened_only_once(crashed):
+    start(crashed.root).kill()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Room, "require", no_room)
+        manager = start(crashed.root).manager
+    os.truncate(crashed.segment, 10)
+    assert retried(manager, crashed.log_dir) == []
+    log = give_up(manager)
+    assert (retried(manager, crashed.log_dir), manager.get_log(A0), manager.waiting()) == ([], log, set())
+    assert not list(crashed.log_dir.glob("*-stray"))
 
 
 def test_a_log_with_other_replicas_is_opened_with_a_known_loss(crashed):
