@@ -34,6 +34,7 @@ def test_a_csv_file_is_checked_to_its_end(cluster, tmp_path):
     path.write_text("id,price\n" + "007,19.90\n" * 5000 + "8\n")
     done = produce(cluster, topic, "-f", str(path), "--key-field", "id")
     assert (done.code, f"line 5002 of {path}" in done.err, pairs(cluster, topic)) == (1, True, []), done
+    assert "no column 'ID' for --key-field" in produce(cluster, topic, "-f", str(path), "--key-field", "ID").err
     assert produce(cluster, topic, "--input", "csv", "--key-field", "id", stdin=b"id,price\n007,19.90").code == 0
     assert pairs(cluster, topic) == [(b"007", b'{"id":"007","price":19.90}')]
 

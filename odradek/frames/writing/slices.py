@@ -27,7 +27,10 @@ def sliced(frame: Any) -> tuple[pa.RecordBatchReader, int | None]:
             "expected a data frame of pandas, Polars, DuckDB or pyarrow, or another object with __arrow_c_stream__, "
             f"not {type(frame).__name__}"
         )
-    reader = frame if isinstance(frame, pa.RecordBatchReader) else pa.RecordBatchReader.from_stream(frame)
+    try:
+        reader = frame if isinstance(frame, pa.RecordBatchReader) else pa.RecordBatchReader.from_stream(frame)
+    except pa.ArrowInvalid as error:
+        raise TypeError(f"it is no table of Arrow's types, as a Series or Polars' Int128 is not: {error}") from None
     kept = [index for index, name in enumerate(reader.schema.names) if not _UNNAMED_INDEX.fullmatch(name)]
 
     def slices() -> Iterator[pa.RecordBatch]:

@@ -21,6 +21,7 @@ from odradek.cli.records.produce_input import MAX_LINE_BYTES
 from odradek.frames.record_columns import ALL, KEY, TOMBSTONE
 from odradek.network.inputs.json_text import RoundedFloat, parse_number
 from odradek.network.inputs.text_files import marked_encoding
+from odradek.reporting.plurals import first_few
 
 _DELIMITERS = ",;\t|"
 _SAMPLE_LINES = 100
@@ -62,17 +63,20 @@ class CsvInput:
     kinds: dict[str, Counter[str]] = field(default_factory=dict)
     """How many cells of each kind a column has had."""
 
-    def survey(self, file: BinaryIO) -> None:
-        """Check a file to its end, and count the kinds of its cells."""
+    def survey(self, file: BinaryIO, key_column: str | None = None) -> int:
+        """Check a file to its end, count the kinds of its cells, and return the line of its last row."""
         first, names, delimiter, rows = self._table(file)
         columns = [(at, name, self.kinds.setdefault(name, Counter())) for at, name in enumerate(names)]
         columns = [each for each in columns if not self.is_text.get(each[1]) and each[1] not in ALL]
         examples: dict[tuple[str, str], tuple[int, str]] = {}
-        for line, cells in rows:
+        if key_column not in (None, *names):
+            raise BadFile(first, f"has no column {key_column!r} for --key-field; it has {first_few(names, 30)}")
+        last = first
+        for last, cells in rows:
             for at, name, kinds in columns:
                 if cell := cells[at]:
                     if (kind := self._kind(cell)) not in kinds:
-                        examples[name, kind] = line, cell
+                        examples[name, kind] = last, cell
                     kinds[kind] += 1
         for (name, kind), (line, cell) in examples.items():
             kinds, found = self.kinds[name], f"has {cell[:40]!r} in column {name!r}"
@@ -86,11 +90,15 @@ class CsvInput:
             raise BadFile(
                 first, f"looks like data; add a header, or --header-line {first} if these are the columns' names"
             )
+        return last
 
-    def objects(self, file: BinaryIO) -> Iterator[tuple[int, bytes | None, bytes | None]]:
+    def objects(
+        self, file: BinaryIO, key_column: str | None = None
+    ) -> Iterator[tuple[int, bytes | None, bytes | None]]:
         """Each row's line, its JSON, and its key. An empty cell is null.
 
-        The columns that `consume` adds are left out of the JSON. They give the key, and mark tombstones.
+        The columns that `consume` adds are left out of the JSON. They mark tombstones, and give the key if the
+        `key_column` does not.
         """
         _, names, _, rows = self._table(file)
         columns = [
@@ -99,10 +107,16 @@ class CsvInput:
             if name not in ALL
         ]
         key, tombstone = (names.index(each) if each in names else None for each in (KEY, TOMBSTONE))
+        chosen = None if key_column is None else names.index(key_column)
+        as_key = self._literal if key_column is not None and self._is_literal(key_column) else str
         for line, cells in rows:
+            if chosen is not None and cells[chosen]:
+                own: bytes | None = as_key(cells[chosen]).encode()
+            else:
+                own = None if key is None else _key(cells[key])
             members = ",".join([head + (write(cells[at]) if cells[at] else "null") for at, head, write in columns])
             is_deleted = tombstone is not None and cells[tombstone].lower() == "true"
-            yield line, None if is_deleted else f"{{{members}}}".encode(), None if key is None else _key(cells[key])
+            yield line, None if is_deleted else f"{{{members}}}".encode(), own
 
     def _with_point(self, cell: str) -> str:
         return cell.strip().translate(_SWAPPED_MARKS) if self.decimal_mark == "comma" else cell.strip()

@@ -1,7 +1,4 @@
-"""``odradek consume --to-file``: a topic as a Parquet or CSV file, which appears only when it is whole.
-
-The records first go to a temporary file, because any of them may add a column.
-"""
+"""``odradek consume --to-file``: a topic as a Parquet or CSV file, which appears only when it is whole."""
 
 from __future__ import annotations
 
@@ -10,97 +7,38 @@ import os
 import signal
 import sys
 import tempfile
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, BinaryIO
 
-import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 
 from odradek.cli.connection.client import cluster
-from odradek.cli.records.consuming.ranges import Offsets
 from odradek.cli.records.consuming.session import MEMBERS, Session
 from odradek.cli.records.consuming.subscription import Subscription
-from odradek.cli.records.consuming.walk import RecordWalk
 from odradek.cli.records.files.csv_output import CsvOutput
-from odradek.cli.records.lines import Part, Renderer
+from odradek.cli.records.files.spool import Spool
 from odradek.cli.records.range_options import chosen_range
 from odradek.cli.schemas.registry_options import optional_registry
 from odradek.cli.terminal.output import say, warn
 from odradek.cli.terminal.progress import PercentProgress
 from odradek.cli.terminal.signals import Interrupts
-from odradek.client.batches import Batch, Fetched
 from odradek.client.errors import CommandError
 from odradek.frames.reading.json_values import JsonValues
-from odradek.frames.reading.raw import RAW, joined, raw_records, where
+from odradek.frames.reading.raw import joined, where
 from odradek.frames.reading.rows import MisfitError, Rows
 from odradek.frames.reading.values import PlainValues, RegistryValues, Values, subject_schema
 from odradek.frames.record_columns import ERROR, OFFSET, PARTITION, RAW_VALUES
 from odradek.frames.records.spread import gathered
-from odradek.frames.schemas.columnar.arrays import integers_of, valid_of
+from odradek.frames.schemas.columnar.arrays import valid_of
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.records.record import Record
-from odradek.log.topic_partition import TopicPartition
 from odradek.platform.disk import full_sync
 from odradek.reporting.plurals import counted
 from odradek.schemas.errors import SchemaError
 
 _PLAIN = {"text": pa.string(), "bytes": pa.binary()}
-
-
-class _Spool(RecordWalk):
-    """Keeps the selected records in a file. As a session's `Deliveries`, it has none until the output `is_whole`."""
-
-    VERB = "written"
-
-    def __init__(self, file: BinaryIO, maximum: int | None, on_error: str | None) -> None:
-        self._offsets = Renderer()
-        self._offsets.parts = [Part("offset"), Part("text", b" ")]
-        self._selected: list[bytes] = []
-        super().__init__(self._offsets, maximum, on_error)
-        self._file, self._writer = file, pa.ipc.new_stream(file, RAW)
-        self._ends: Offsets = {}
-        self._assigned: set[TopicPartition] = set()
-        self.is_whole = False
-
-    def add(self, fetched: Fetched) -> None:
-        """Raises CommandError."""
-        if fetched.first < self._ends.get(partition := fetched.partition, 0):
-            raise CommandError(f"{partition} would be read twice, after a rebalance or a truncation; run this again")
-        self.walk(fetched)
-        if self.failure is not None:
-            raise self.failure
-        self._make_room()
-        selected, self._selected = np.fromiter(map(int, self._selected), np.int64), []
-        for batch in raw_records(partition, b"".join(each.view for each in fetched.batches), fetched.first, self.end):
-            self._writer.write_batch(where(batch, np.isin(integers_of(batch["offset"]), selected)))
-        self._ends[partition] = self.end
-        self._assigned.add(partition)
-
-    def records(self) -> Iterator[pa.RecordBatch]:
-        """Read them from the start. No more can be added."""
-        self._file.seek(0)
-        if self.count:
-            yield from filter(len, pa.ipc.open_stream(self._file))
-
-    def delivered(self) -> Offsets:
-        return {each: self._ends[each] for each in self._assigned} if self.is_whole else {}
-
-    def forget(self, partitions: Collection[TopicPartition]) -> None:
-        self._assigned.difference_update(partitions)
-
-    def hand_over(self) -> None:
-        """Nothing is on its way."""
-
-    def _begin(self, batch: Batch) -> None:
-        """All batches are alike."""
-
-    def _make_room(self) -> None:
-        self._selected += self._offsets.take().split()
-
-    def _add_raw(self, partition: TopicPartition) -> None:
-        self._offsets.add()
 
 
 def export(topic: str, servers: str, options: Mapping[str, Any], accepts: Callable[[Record], bool] | None) -> None:
@@ -111,17 +49,15 @@ def export(topic: str, servers: str, options: Mapping[str, Any], accepts: Callab
         raise _exists(path)
     with contextlib.ExitStack() as stack, _reported(path, interrupts):
         stack.enter_context(interrupts.caught())
-        values, scratch = _values(topic, options["values"]), stack.enter_context(_beside(path))
-        spool = _Spool(
-            stack.enter_context((scratch / "records").open("w+b")), options["maximum"], options["on_decode_error"]
-        )
+        values, on_error = _values(topic, options["values"]), options["on_decode_error"]
+        scratch = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=".odradek-", dir=path.parent)))
+        spool = Spool(stack.enter_context(tempfile.TemporaryFile(dir=scratch)), options["maximum"], on_error)
         client = stack.enter_context(cluster(servers))
         wanted = chosen_range(options, client.clock.wall_ms(), exits_at_end=True)
         spool.walker.select(wanted.first_time, wanted.last_time, accepts)
         member = None if group is None else MEMBERS[options["group_protocol"] or "classic"](client, client.clock, group)
-        session = Session(
-            client, client.clock, Subscription([topic], options["partition"]), wanted, spool, warn, member
-        )
+        subscription = Subscription([topic], options["partition"])
+        session = Session(client, client.clock, subscription, wanted, spool, warn, member)
         stack.enter_context(contextlib.closing(session)).start()
         with PercentProgress(f"Reading {topic}") if sys.stderr.isatty() else contextlib.nullcontext() as progress:
             for fetched in session.fetch(spool.wants_more):
@@ -131,7 +67,7 @@ def export(topic: str, servers: str, options: Mapping[str, Any], accepts: Callab
                 if not spool.wants_more():
                     break
         with (scratch / "output").open("wb") as file:
-            count = _write(file, spool, values, csv, skips=options["on_decode_error"] == "skip")
+            count = _write(file, spool, values, csv, skips=on_error == "skip")
             file.flush()
             full_sync(file.fileno())
         with interrupts.deferred():  # so that a file that has appeared is committed
@@ -156,7 +92,7 @@ def _values(topic: str, form: str | None) -> Values:
     return JsonValues({})
 
 
-def _write(file: BinaryIO, spool: _Spool, values: Values, csv: CsvOutput | None, *, skips: bool) -> int:
+def _write(file: BinaryIO, spool: Spool, values: Values, csv: CsvOutput | None, *, skips: bool) -> int:
     """Write the rows, and return their number."""
     if isinstance(values, JsonValues):
         for batch in joined(spool.records()):  # this finds the columns, and the second pass the misfits
@@ -168,11 +104,8 @@ def _write(file: BinaryIO, spool: _Spool, values: Values, csv: CsvOutput | None,
     if csv is not None:
         csv.write(file, schema, batches)
     else:
-        with pq.ParquetWriter(
-            file,
-            schema.with_metadata({RAW_VALUES: "true"}) if isinstance(values, PlainValues) else schema,
-            compression="zstd",
-        ) as writer:
+        metadata = {RAW_VALUES: "true"} if isinstance(values, PlainValues) else {}
+        with pq.ParquetWriter(file, schema.with_metadata(metadata), compression="zstd") as writer:
             for batch in gathered(batches):
                 writer.write_batch(batch)
     return spool.count - rows.misfits
@@ -183,13 +116,6 @@ def _without_misfits(batch: pa.RecordBatch) -> pa.RecordBatch:
     for row in where(batch.select([PARTITION, OFFSET, ERROR]), is_misfit).to_pylist():
         warn(f"partition {row[PARTITION]}, offset {row[OFFSET]} is skipped: {row[ERROR]}")
     return where(batch.drop_columns(ERROR), ~is_misfit)
-
-
-@contextlib.contextmanager
-def _beside(path: Path) -> Iterator[Path]:
-    """A hidden folder on the file system of a path."""
-    with tempfile.TemporaryDirectory(prefix=".odradek-", dir=path.parent) as folder:
-        yield Path(folder)
 
 
 def _publish(whole: Path, path: Path, *, may_replace: bool) -> None:

@@ -27,7 +27,7 @@ def with_key_field(name: str, parse: Parse, parse_unencoded: Parse | None, encod
         if found is None or encode_key is not None:
             return None if found is None or encode_key is None else encode_key(found), *record[1:]
         try:
-            return (found if isinstance(found, str) else exact_json(found, _COMPACT)).encode(), *record[1:]
+            return (str(found) if type(found) in (str, int) else exact_json(found, _COMPACT)).encode(), *record[1:]
         except UnicodeEncodeError:
             raise BadLine(f"has a field {name!r} that is not Unicode text") from None
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
 import shutil
 import sys
@@ -56,31 +57,33 @@ def csv_options(command: F) -> F:
 def checked_tables(
     kind: str, paths: Sequence[Path], options: Mapping[str, Any], parse: Parse, encoders: Sequence[Encoder | None]
 ) -> Iterator[list[Table]]:
-    """Open the files, or else standard input, and encode every row once. Raises CommandError.
+    """Open the files, or else standard input, and check every row. Raises CommandError.
 
-    `parse` makes a record of a CSV row's JSON. `encoders` are those of the key and the value.
+    `parse` encodes a CSV row's JSON. `encoders` are those of the key and the value.
     """
     inputs: Sequence[Path | None] = paths or (None,)
     with contextlib.ExitStack() as stack:
-        files, tables, name = [], [], ""
+        files, tables, name, key_field = [], [], "", options["key_field"]
         try:
             for path in inputs:
                 name = "standard input" if path is None else str(path)
                 files.append((name, _seekable(stack, path)))
+            lasts: list[int | None] = []
             if kind == "csv":
-                reader = _csv_input(options, encoders[1])
+                reader, has_schema = _csv_input(options, encoders[1]), any(encoders)
                 for name, file in files:  # noqa: B007 (a failure names it)
-                    reader.survey(file)
+                    last = reader.survey(file, key_field)
+                    lasts.append(None if has_schema else last)
                 if unknown := set(options["text_column"]) - reader.kinds.keys():
                     raise CommandError(f"there is no column {min(unknown)!r} among {first_few(reader.kinds, 30)}", 2)
-                sources = [_csv_records(reader, file, parse) for _, file in files]
+                sources = [_csv_records(reader, file, key_field, parse if has_schema else None) for _, file in files]
             else:
                 require_arrow("Reading Parquet")
                 from odradek.cli.records.files.parquet_input import parquet_records
 
-                sources = [parquet_records(file, options["key_field"], *encoders) for _, file in files]
-            for (name, file), records in zip(files, sources, strict=True):
-                last = max((number for number, _ in records()), default=0)
+                sources = [parquet_records(file, key_field, *encoders) for _, file in files]
+            for (name, file), records, known in itertools.zip_longest(files, sources, lasts):
+                last = known or max((number for number, _ in records()), default=0)  # which encodes every row
                 tables.append(Table(name, file.seek(0, os.SEEK_END), records, last))
         except BadFile as error:
             place = f"{'line' if kind == 'csv' else 'row'} {error.line} of {name}" if error.line else name
@@ -114,13 +117,17 @@ def _csv_input(options: Mapping[str, Any], encoder: Encoder | None) -> CsvInput:
     return CsvInput(delimiter, options["header_line"], options["decimal_mark"], texts, warn)
 
 
-def _csv_records(reader: CsvInput, file: BinaryIO, parse: Parse) -> Callable[[], Records]:
+def _csv_records(
+    reader: CsvInput, file: BinaryIO, key_field: str | None, encode: Parse | None
+) -> Callable[[], Records]:
     def records() -> Records:
-        for line, text, own in reader.objects(file):
+        for line, value, key in reader.objects(file, key_field):
             try:
-                key, value, *_ = (None, None) if text is None else parse(text) or (None, None)
+                encoded = None if encode is None or value is None else encode(value)
             except BadLine as error:
                 raise BadFile(line, str(error)) from None
-            yield line, (own if key is None else key, value, (), None, None)
+            if encoded is not None:
+                key, value = key if encoded[0] is None else encoded[0], encoded[1]
+            yield line, (key, value, (), None, None)
 
     return records
