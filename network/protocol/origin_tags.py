@@ -14,7 +14,7 @@ continue, as `FILL_PREFIX`, and any number of batches with their own offsets.
 from __future__ import annotations
 
 import struct
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import KW_ONLY, dataclass, field
 from enum import Enum, auto
 from typing import ClassVar, Final, NamedTuple, TypeAlias
 
@@ -150,6 +150,8 @@ class Closed(_State):
 
     before: Original | Opened
     successor: bytes
+    since_ms: int = field(default=0, compare=False)
+    """When it was closed, by ZooKeeper's clock. It is 0 in a request, and from a broker of 0.14.0."""
 
     @property
     def topic_id(self) -> bytes:
@@ -189,6 +191,7 @@ class TopicOrigin(Struct):
     has_caught_up: bool = boolean(tag=5)
     is_deleted: bool = boolean(tag=6)
     is_stale: bool = boolean(tag=7)
+    closed_ms: int = int64(tag=8)
 
     @classmethod
     def of(cls, topic: str, origin: Origin | None) -> TopicOrigin:
@@ -196,9 +199,9 @@ class TopicOrigin(Struct):
         match origin:
             case None:
                 return cls(topic=topic)
-            case Closed(before, successor):
+            case Closed(before, successor, since_ms):
                 found = cls.of(topic, before)
-                found.successor = successor
+                found.successor, found.closed_ms = successor, since_ms
             case Gapped(planned):
                 found = cls.of(topic, planned)
                 found.ends, found.checked_ends = cls().ends, list(planned.ends)
@@ -235,7 +238,7 @@ class TopicOrigin(Struct):
         )
         if self.ends is not None:
             state = opened if opened.ends else ORIGINAL
-            return state if self.successor == ZERO_UUID else Closed(state, self.successor)
+            return state if self.successor == ZERO_UUID else Closed(state, self.successor, self.closed_ms)
         if self.successor != ZERO_UUID:
             message = f"The topic '{self.topic}' cannot be closed while it is being filled"
             raise ApiError(ErrorCode.INVALID_REQUEST, message)

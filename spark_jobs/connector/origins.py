@@ -40,7 +40,7 @@ class Origins:
             self.known, self._found_ms = self._metadata.origins(ids), now_ms
         self._seen = {each for topic, each in ids.items() if not (topic in self.known and self.known[topic].is_filling)}
         self._closed_ms = {
-            topic: self._closed_ms.get(topic, now_ms)
+            topic: origin.since_ms or self._closed_ms.get(topic, now_ms)
             for topic, origin in self.known.items()
             if isinstance(origin, Closed)
         }

@@ -1,14 +1,18 @@
 """A stream, an archive and a mirror go on in the copy of their topic, unless they are ahead of it."""
 
 import shutil
+from unittest import mock
 
 import pytest
 
 from odradek.client.admin.origins import write_origin
 from odradek.network.protocol.origin_tags import ORIGINAL, Closed
-from odradek.spark_jobs.connector.cluster import ClusterMetadata
+from odradek.spark_jobs.connector.cluster import ClusterMetadata, DataLossError
+from odradek.spark_jobs.connector.offsets.planning import to_json
 from odradek.spark_jobs.connector.reading.batch import OdradekReader
+from odradek.spark_jobs.connector.reading.stream import StreamPlanner
 from odradek.spark_jobs.jobs import archive, mirror, restore
+from odradek.timer.clock import SystemClock
 from tests.spark import connector
 from tests.spark.test_archive_restore import invoke
 from tests.spark.test_mirror import commit, committed
@@ -58,6 +62,16 @@ def test_a_query_that_still_names_the_cluster_of_a_closed_topic(cluster, caplog)
     given = {"kafka.bootstrap.servers": cluster.bootstrap, "subscribe": topic}
     OdradekReader(given).partitions()
     assert f"topic {topic} was closed by a switch" in caplog.text
+
+    def start_after(minutes):
+        options, clock = read_options(streaming=True, **given), SystemClock()
+        later = mock.Mock(wraps=clock, wall_ms=lambda: clock.wall_ms() + minutes * 60_000)
+        with ClusterMetadata(options) as metadata:
+            StreamPlanner(options, metadata, later).latest_offset(to_json({(topic, 0): 5}), None)
+
+    start_after(3)
+    with pytest.raises(DataLossError, match="was closed by a switch"):
+        start_after(6)
 
 
 def test_a_checkpoint_of_the_connector(spark, cluster, tmp_path):

@@ -45,7 +45,7 @@ def read_origin_znodes(zk: ZnodeAccess, topics: Sequence[str]) -> dict[str, Orig
     for topic, item in zip(topics, zk.read_all([origin_path(topic) for topic in topics]), strict=True):
         try:
             if item is not None:
-                found[topic] = _decode(item[0], item[1].version)
+                found[topic] = _decode(item[0], item[1].version, item[1].mtime)
         except (ApiError, KeyError, TypeError, ValueError):
             logger.error("%s cannot be read, so the topic counts as no copy; delete the znode", origin_path(topic))
     return found
@@ -103,11 +103,12 @@ def _encode(origin: Origin, copy_id: bytes) -> bytes:
     )
 
 
-def _decode(data: bytes | None, version: int) -> OriginZnode:
-    """The fields from `may_lack` on are optional."""
+def _decode(data: bytes | None, version: int, modified_ms: int) -> OriginZnode:
+    """The fields from `may_lack` on are optional. The znode of a closed topic was last changed to close it."""
     value = parse_object(data) or {}
     flat = TopicOrigin(
         is_copy=True,
+        closed_ms=modified_ms,
         origin_id=bytes.fromhex(value["topic_id"]),
         complete_ms=checked_int(value["complete_ms"], "complete_ms"),
         checked_ends=checked_ints(value["checked_ends"], "checked_ends"),

@@ -186,16 +186,25 @@ def clock():
     return clock
 
 
-def closed():
-    return MadeUpCluster({}, {A: 30}, ids={"t": OLD_ID}, copies={"t": Closed(ORIGINAL, NEW_ID)})
+def closed(since_ms):
+    return MadeUpCluster({}, {A: 30}, ids={"t": OLD_ID}, copies={"t": Closed(ORIGINAL, NEW_ID, since_ms)})
 
 
-def test_a_stream_fails_only_when_the_switch_has_lasted_five_minutes(clock, caplog):
-    cluster = closed()
+def test_a_nightly_run_reads_the_rest_of_a_closed_topic_and_then_fails(clock):
+    stream = planner(closed(clock.wall_ms() - 5 * MINUTE), clock)
+    stream.prepare_available_now()
+    assert stream.latest_offset(at({A: 20}), ALL) == FINISHED
+    with pytest.raises(DataLossError, match=CLOSED):
+        stream.latest_offset(FINISHED, ALL)
+
+
+@pytest.mark.parametrize("is_dated", [True, False], ids=["dated", "by a broker of 0.14.0"])
+def test_a_stream_fails_only_when_the_switch_has_lasted_five_minutes(clock, caplog, is_dated):
+    cluster = closed(0)
     stream = planner(cluster, clock)
 
     def run(minutes, *, is_closed):
-        cluster.copies = closed().copies if is_closed else {}
+        cluster.copies = closed(clock.wall_ms() * is_dated).copies if is_closed else {}
         for _ in range(6 * minutes):
             assert stream.latest_offset(FINISHED, ALL) == FINISHED
             clock.advance(MINUTE // 6)
@@ -211,13 +220,13 @@ def test_a_stream_fails_only_when_the_switch_has_lasted_five_minutes(clock, capl
 
 @pytest.mark.parametrize(("options", "is_batch"), [(UNGUARDED, False), ({}, True)], ids=["unguarded", "batch"])
 def test_other_queries_warn_once_of_a_closed_topic(clock, caplog, options, is_batch):
-    stream = StreamPlanner(read_options(streaming=True, **options), closed(), clock, is_batch=is_batch)
+    stream = StreamPlanner(read_options(streaming=True, **options), closed(1), clock, is_batch=is_batch)
     assert [stream.latest_offset(FINISHED, ALL) for _ in range(3)] == [FINISHED] * 3
     assert caplog.text.count(CLOSED) == 1
 
 
 def test_a_stream_goes_on_while_origins_cannot_be_read(clock):
-    cluster = closed()
+    cluster = closed(1)
     cluster.origins = mock.Mock(side_effect=TimeoutError)
     stream = planner(cluster, clock)
     assert [stream.latest_offset(FINISHED, ALL) for _ in range(3)] == [FINISHED] * 3
