@@ -20,9 +20,9 @@ def test_only_the_index_lies_outside_the_folders():
     assert {page.name for page in DOCS.glob("*.md")} == {"README.md"}
 
 
-def test_the_readme_has_at_most_130_lines_and_begins_with_running_and_testing():
+def test_the_readme_has_at_most_140_lines_and_begins_with_running_and_testing():
     lines = (ROOT / "README.md").read_text(encoding="utf-8").splitlines()
-    assert len(lines) <= 130
+    assert len(lines) <= 140
     assert [line.split()[:2] for line in lines if line.startswith("    ")][:2] == [["make", "run"], ["make", "test"]]
 
 

@@ -6,6 +6,7 @@ import os
 import re
 import subprocess
 import sys
+import textwrap
 from pathlib import Path
 
 import pytest
@@ -131,6 +132,15 @@ def test_the_readme_reads_a_greeting_with_spark(tmp_path):
         assert "hello" in run([], tmp_path, script, ODRADEK_BOOTSTRAP_SERVERS=cluster.bootstrap_servers).splitlines()
         program = program.replace(ADDRESS, cluster.bootstrap_servers)
         assert "|hello|" in run_unactivated(program, tmp_path)
+
+
+def test_the_readme_uses_a_topic_as_a_data_frame(tmp_path):
+    program = re.search(r"^    import odradek, polars.*?\n\n", (ROOT / "README.md").read_text(), re.M | re.S)[0]
+    (tmp_path / "frames.py").write_text(textwrap.dedent(program))
+    with Cluster() as cluster:
+        script = "odradek topics create orders\npython frames.py"
+        assert run([], tmp_path, script, ODRADEK_BOOTSTRAP_SERVERS=cluster.bootstrap_servers).split()[-1] == "100.0"
+    assert (tmp_path / "orders.parquet").read_bytes().startswith(b"PAR1")
 
 
 def test_the_work_queue(tmp_path):
