@@ -17,11 +17,6 @@ MAX_LENGTH = 249
 _LEGAL = re.compile(r"[a-zA-Z0-9._-]+")
 
 
-def is_repartition(name: str) -> bool:
-    """Whether this is a topic from which Kafka Streams deletes the records as soon as it has processed them."""
-    return name.endswith("-repartition")
-
-
 def topic_name_fault(name: str) -> str | None:
     """What is wrong with a topic name, `None` if nothing is."""
     if not name:
