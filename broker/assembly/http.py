@@ -67,7 +67,8 @@ def start_http(
 def await_rejoining(context: BrokerContext, scheduler: Scheduler, health: Health) -> None:
     """Have `/health/ready` wait until the broker's replicas are in their ISRs. Call it before the broker runs."""
     if context.config["odradek.http.port"] is not None:
-        rejoining = Rejoining(context.replica_manager.partitions, context.metadata_cache, scheduler, context.clock)
+        partitions, lag = context.replica_manager.partitions, context.replica_manager.fetchers.largest_lag
+        rejoining = Rejoining(partitions, lag, context.metadata_cache, scheduler, context.clock)
         health.catching_up = lambda: rejoining.problem
         health.add_warning(OUTSIDE_ISRS, lambda: rejoining.warning)
         rejoining.review()

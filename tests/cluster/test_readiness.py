@@ -104,6 +104,23 @@ def test_a_replica_that_stays_out_is_a_warning(site):
     assert readiness(cluster)["warnings"] == {CHECK: f"1 with a log that is mismatched ({topic}-0)"}
 
 
+def test_a_disk_that_is_slow_during_the_catching_up_does_not_end_the_wait(site):
+    settings = {"odradek.default.sync.enable": "true", "replica.fetch.max.bytes": "1"}
+    cluster = site(brokers=2, victim=1, directories=1, settings=settings)
+    topic, (leader, victim) = cluster.create_topic(None, [(0, 1)], min_isr=1), cluster.brokers
+    victim.stop()
+    assert not any(write(leader, topic, acks=1).error_code for _ in range(25))
+    cluster.disk.hang("sync slow")
+    victim.start()
+    wait_ready(cluster)
+    copied, original = (
+        sum(log.stat().st_size for log in it.replica(topic, 0).glob("*.log")) for it in (victim, leader)
+    )
+    assert copied == original
+    assert isr(cluster, topic) == {0}
+    assert readiness(cluster).get("warnings") == {CHECK: f"1 on a slow disk ({topic}-0)"}
+
+
 def test_a_machine_waits_for_all_its_processes(site, chroot, tmp_path):
     cluster, machine = site(brokers=2, directories=1, settings=LONG_SESSIONS), Machine(2, tmp_path / "machine", chroot)
     leader = cluster.brokers[1]

@@ -46,7 +46,7 @@ class FetcherManager:
         self._fetchers: dict[FetcherId, tuple[Node, ReplicaFetcher]] = {}
         group, type_ = "kafka.server", "ReplicaFetcherManager"
         tags = {"clientId": "Replica"}
-        metrics.gauge(group, type_, "MaxLag", lambda: self._largest_lag(), **tags)
+        metrics.gauge(group, type_, "MaxLag", self.largest_lag, **tags)
         metrics.gauge(group, type_, "FailedPartitionsCount", lambda: float(len(failed)), **tags)
         metrics.gauge(group, type_, "DeadThreadCount", lambda: float(self._dead()), **tags)
         metrics.gauge(group, type_, "MinFetchRate", self._lowest_fetch_rate, **tags)
@@ -144,7 +144,8 @@ class FetcherManager:
         for fetcher in fetchers:
             fetcher.shutdown()
 
-    def _largest_lag(self) -> float:
+    def largest_lag(self) -> float:
+        """The most records by which a partition is known to be behind its leader."""
         return float(max((fetcher.max_lag for _, fetcher in list(self._fetchers.values())), default=0))
 
     def _lowest_fetch_rate(self) -> float:

@@ -9,12 +9,16 @@ A rollout stops the next broker as soon as this one is ready, which would otherw
 | that stays out on purpose | a warning, since waiting would not help |
 | any other | a reason to wait |
 
+Catching up can itself make a disk slow, so a slow disk ends the wait only when the lag has stopped falling.
+
 The broker waits only once. A replica that leaves its ISR later does not make it unready.
 """
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
+from collections.abc import Callable
 from typing import Final
 
 from odradek.broker.cluster.metadata_cache import MetadataCache, MetadataSnapshot
@@ -26,6 +30,8 @@ from odradek.timer.clock import Clock
 from odradek.timer.scheduler import Scheduler
 
 _REVIEW_MS: Final = 200
+_PROGRESS_MS: Final = 5_000
+"""A replica on a slow disk is catching up if the lag reaches a new low within this time."""
 _NAMED: Final = 3
 _CATCHING_UP: Final = "catching up"
 _UNTOLD: Final = "waiting for the controller"
@@ -34,12 +40,17 @@ _UNTOLD: Final = "waiting for the controller"
 class Rejoining:
     """Reviews the replicas until none is left outside its ISR. Any thread may read the attributes without a lock."""
 
-    def __init__(self, partitions: Partitions, cache: MetadataCache, scheduler: Scheduler, clock: Clock) -> None:
+    def __init__(
+        self, partitions: Partitions, lag: Callable[[], float], cache: MetadataCache, scheduler: Scheduler, clock: Clock
+    ) -> None:
+        """`lag` gives the largest lag of this broker's followers."""
         self.problem: str | None = "the controller has not described all partitions yet"
         """Why the broker has to wait. Once it is None, it stays so."""
         self.warning: str | None = None
         """The replicas that have stayed outside their ISRs since the start, and for which the broker does not wait."""
         self._partitions = partitions
+        self._lag = lag
+        self._least_lag, self._progress_ms = math.inf, 0
         self._cache = cache
         self._scheduler = scheduler
         self._clock = clock
@@ -51,15 +62,25 @@ class Rejoining:
             topics = self._cache.snapshot.topics
             self._left = [TopicPartition(name, number) for name in topics for number in topics[name]]
         if self._left is not None:
-            snapshot = self._cache.snapshot
-            reasons = {tp: reason for tp in self._left if (reason := self._why_outside(tp, snapshot))}
+            snapshot, is_slow = self._cache.snapshot, self._is_held_by_slow_disk()
+            reasons = {tp: reason for tp in self._left if (reason := self._why_outside(tp, snapshot, is_slow))}
             awaited = {tp: why for tp, why in reasons.items() if self.problem and why in (_CATCHING_UP, _UNTOLD)}
             self.warning = _summary({tp: why for tp, why in reasons.items() if tp not in awaited})
             self._left, self.problem = list(reasons), _summary(awaited)
         if self._left != []:
             self._scheduler.schedule_once("rejoining replicas", self.review, _REVIEW_MS)
 
-    def _why_outside(self, tp: TopicPartition, snapshot: MetadataSnapshot) -> str | None:
+    def _is_held_by_slow_disk(self) -> bool:
+        """Whether a disk is slow, and the lag has stopped falling. Leaders hear only of the slowest disk."""
+        now_ms, directories = self._clock.monotonic_ms(), self._partitions.availability.disks.directories
+        if not any(each.sync_history.speed(now_ms).is_slow for each in directories):
+            self._least_lag = math.inf
+            return False
+        if (lag := self._lag()) < self._least_lag:
+            self._least_lag, self._progress_ms = lag, now_ms
+        return now_ms - self._progress_ms >= _PROGRESS_MS
+
+    def _why_outside(self, tp: TopicPartition, snapshot: MetadataSnapshot, is_slow: bool) -> str | None:
         """Why this broker's replica is not in sync. None if it is, or if it does not count."""
         own, told = self._cache.broker_id, snapshot.partition(*tp)
         if told is None or own not in told.replicas or told.leader not in snapshot.brokers:
@@ -75,10 +96,7 @@ class Rejoining:
             return None
         if not has_room(log):
             return "on a full disk"
-        now_ms, directories = self._clock.monotonic_ms(), self._partitions.availability.disks.directories
-        if any(each.sync_history.speed(now_ms).is_slow for each in directories):  # leaders hear of the slowest
-            return "on a slow disk"
-        return _CATCHING_UP
+        return "on a slow disk" if is_slow else _CATCHING_UP
 
 
 def _summary(reasons: dict[TopicPartition, str]) -> str | None:
