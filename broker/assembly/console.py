@@ -105,7 +105,7 @@ def make_console(parts: Parts) -> Console:
     budget = Budget()
     producer = RecordProducer(context.clock, context.chance, budget, registry)
     originals = Originals(context.clock, budget, producer)
-    browser = RecordBrowser(context.clock, schemas, budget, registry.owners if registry else None)
+    browser = RecordBrowser(context.clock, schemas, budget, registry)
     posts: dict[str, Reader] = {"records": browser.browse, "export-records": originals.export}
     if writes:
         changes = {**CHANGES, "produce-record": producer.produce, "resend-record": originals.resend}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
@@ -29,7 +29,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.uuids import ZERO_UUID
 
 if TYPE_CHECKING:
-    from odradek.broker.console.schemas.reasons import Owners
+    from odradek.broker.console.api.schemas import Schemas
     from odradek.broker.console.schemas.worker import SchemaWorker
     from odradek.network.client.cluster_client import ClusterClient
     from odradek.network.client.cluster_metadata import ClusterMetadata, TopicMetadata
@@ -96,11 +96,11 @@ class RecordBrowser:
         clock: Clock,
         schemas: SchemaWorker | None = None,
         budget: Budget | None = None,
-        schema_owners: Callable[[ClusterClient, Sequence[bytes]], list[Owners]] | None = None,
+        registry: Schemas | None = None,
     ) -> None:
         self._clock = clock
         self._schemas = schemas
-        self._schema_owners = schema_owners
+        self._registry = registry
         self._budget = budget or Budget()
 
     def browse(self, client: ClusterClient, question: Question) -> Any:
@@ -110,8 +110,10 @@ class RecordBrowser:
         """
         partition = question.number("partition", -1, low=-1, high=2**31 - 1)
         isolation = question.number("committed", 0, high=1)
-        owners = None if self._schema_owners is None else partial(self._schema_owners, client)
-        lookups = None if self._schemas is None else RegistryLookups(self._schemas, owners, question.text("topic"))
+        lookups = None
+        if self._schemas is not None and (registry := self._registry) is not None:
+            owners, name = partial(registry.owners, client), question.text("topic")
+            lookups = RegistryLookups(self._schemas, owners, name, is_restricted=registry.has_authorizer)
         wish = _wish(question, question.number("limit", 50, low=1, high=MAX_RECORDS), lookups)
         seen, topic = visible_topic(client, question.text("topic"))
         numbers = sorted(number for number in topic.partitions if partition in (-1, number))

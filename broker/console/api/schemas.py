@@ -36,7 +36,7 @@ class Schemas:
 
     def __init__(self, worker: SchemaWorker, *, has_authorizer: bool) -> None:
         self._worker = worker
-        self._has_authorizer = has_authorizer
+        self.has_authorizer = has_authorizer
         self._turn = asyncio.Lock()
 
     def add_to(self, console: Console) -> None:
@@ -68,7 +68,7 @@ class Schemas:
         def refusal(number: int, found: Any) -> str | None:
             if found is None:
                 return UnknownSchema(f"the registry has no schema {number}")
-            if self._has_authorizer and allowed.isdisjoint(found["subjects"]):
+            if self.has_authorizer and allowed.isdisjoint(found["subjects"]):
                 return f"you are not authorized to describe a subject that has schema {number}"
             if not allowed.issuperset(found["references"]):
                 return f"you are not authorized to describe a subject that schema {number} refers to"
@@ -116,7 +116,7 @@ class Schemas:
         return subject
 
     def _allowed(self, client: ClusterClient, subjects: Iterable[str]) -> set[str]:
-        if not self._has_authorizer:
+        if not self.has_authorizer:
             return set(subjects)
         topics = {each: acl_topic(each) for each in subjects if len(each) <= _MAX_SUBJECT and each.isprintable()}
         operations = authorized_operations(client, sorted(set(topics.values())))[1] if topics else {}

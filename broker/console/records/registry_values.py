@@ -19,21 +19,30 @@ if TYPE_CHECKING:
 
 REGISTRY = "registry"
 _LONG_BYTES = 8
+_NUMBERS_BYTES = 16
+"""A value up to this size may be one or two binary numbers, or a UUID."""
 _FOREIGN = "their schema is not of this topic; to use it, choose Schema registry under Filters and formats"
 
 
 class RegistryLookups:
     """The worker's results for the keys and values of one fetch at a time.
 
-    `owners` looks up the schemas of frames. `topic` is the one that has the data.
+    `owners` looks up the subjects of frames. `topic` is the one that has the data. `is_restricted` means that the user
+    needs a permission for each schema, so nothing is decoded without its `owners`.
     """
 
     def __init__(
-        self, worker: SchemaWorker, owners: Callable[[Sequence[bytes]], list[Owners]] | None = None, topic: str = ""
+        self,
+        worker: SchemaWorker,
+        owners: Callable[[Sequence[bytes]], list[Owners]] | None = None,
+        topic: str = "",
+        *,
+        is_restricted: bool = True,
     ) -> None:
         self._worker = worker
         self._look_up = owners or (lambda frames: [Owners()] * len(frames))
         self._topic = topic
+        self._is_restricted = is_restricted
         self._owners: dict[bytes, Owners] = {}
         self._prepared: dict[bytes, Decoded | str] = {}
         self._unknown: dict[bytes, UnknownSchema] = {}
@@ -46,6 +55,7 @@ class RegistryLookups:
         """Decode in one call, which has one time limit and asks a failing registry once for each schema."""
         unique = list(dict.fromkeys(datas))
         self._prepared = dict(zip(unique, self._decode(unique), strict=True))
+        self._owners_of([data for data, found in self._prepared.items() if _is_doubtful(data, found)])
 
     def _owners_of(self, datas: Sequence[bytes]) -> list[Owners]:
         if frames := sorted(set(map(head, datas)) - self._owners.keys()):
@@ -53,6 +63,8 @@ class RegistryLookups:
         return [self._owners[head(data)] for data in datas]
 
     def _decode(self, datas: Sequence[bytes]) -> list[Decoded | str]:
+        if not self._is_restricted:
+            return self._worker.decode_many(datas)
         reasons = [each.refusal for each in self._owners_of(datas)]
         decoded = iter(self._worker.decode_many([data for data, no in zip(datas, reasons, strict=True) if no is None]))
         return [next(decoded) if reason is None else reason for reason in reasons]
@@ -61,12 +73,9 @@ class RegistryLookups:
         """The decoded data, or the reason for the failure.
 
         With `guessed_part`, which is "key" or "value", only the data's first bytes suggest a schema, as those of many
-        binary numbers do. The result is then None unless that schema is registered for this part of the topic.
+        binary numbers do. The result is then None unless that schema is registered for this part of the topic, or
+        decodes a value that is too long for numbers, as in a copy or a dead-letter topic.
         """
-        if guessed_part and self._owners_of([data])[0].is_foreign(self._topic, guessed_part):
-            if len(data) != _LONG_BYTES:  # a number needs no explanation
-                self.failure = self.failure or _FOREIGN
-            return None
         found = self._unknown.get(head(data)) or self._prepared.get(data)
         if found is None:
             if self._last is None or self._last[0] != data:
@@ -76,6 +85,14 @@ class RegistryLookups:
             self._unknown[head(data)] = found
             if guessed_part:
                 return None
+        elif guessed_part == "key" or (guessed_part and _is_doubtful(data, found)):
+            (owners,) = self._owners_of([data])
+            if owners.is_foreign(self._topic, guessed_part):
+                if len(data) != _LONG_BYTES:  # a number needs no explanation
+                    self.failure = self.failure or _FOREIGN
+                return None
+            if not isinstance(found, str):
+                found = owners.refusal or found
         if isinstance(found, str) and self.failure is None:
             self.failure = found
         return found
@@ -154,6 +171,11 @@ class RegistryDecoder(Decoder):
         if self.needs_schema(data):
             return self._lookups.result(whole, guessed_part=None if self._is_explicit else self._record_part)
         return NOT_FRAMED if self._is_explicit else None
+
+
+def _is_doubtful(data: bytes, found: Decoded | str) -> bool:
+    """Whether the data may name a registered schema by chance, because it is short or could not be decoded."""
+    return not isinstance(found, UnknownSchema) and (isinstance(found, str) or len(data) <= _NUMBERS_BYTES)
 
 
 def _text(found: Decoded, data: bytes) -> str:
