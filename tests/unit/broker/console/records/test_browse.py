@@ -246,7 +246,8 @@ def test_an_export_never_substitutes_the_next_record_for_a_compacted_one(monkeyp
 
 def test_all_pages_share_one_budget(monkeypatch):
     topic, budget = Topic(monkeypatch, [log_of([b"a"])]), Budget(wait_ms=0)
-    question = Question({"topic": "t", "topic_id": topic.id.hex(), "partition": 0, "offset": 0, "to_topic": "t"})
+    source = {"topic": "t", "topic_id": topic.id.hex(), "partition": 0, "offset": 0}
+    question = Question(source | {"to_topic": "t", "to_partition": 0})
     browser, originals = records_api.RecordBrowser(topic.clock, None, budget), Originals(topic.clock, budget, None)
     with budget.page(), budget.page():
         for call in (browser.browse, originals.export, originals.resend):
