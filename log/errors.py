@@ -28,7 +28,7 @@ class LogError(Exception):
     """What the records of a producer were refused for, and how many of them, where Kafka counts it."""
 
     def counted_as(self, fault: RecordFault, records: int = 1) -> Self:
-        """The same error, counted."""
+        """Note how many records were refused for this fault, for the metrics. Returns the error."""
         self.faults = {**self.faults, fault: records}
         return self
 

@@ -40,7 +40,7 @@ class LogTable:
         return self.future.get(log.topic_partition) is log or self.current.get(log.topic_partition) is log
 
     def add(self, log: PartitionLog) -> None:
-        """Take a log in under the kind that its directory's name says. Raises `LogError` if it is there twice."""
+        """Register a log as its partition's current or future log. Raises `LogError` if it is there twice."""
         tp = log.topic_partition
         with self.lock:
             logs = self.future if log.is_future else self.current
