@@ -5,6 +5,7 @@ import json
 import pytest
 from click.testing import CliRunner
 
+from odradek.broker.console.api.ages import RememberedAges
 from odradek.broker.console.api.consumers import consumers
 from odradek.broker.console.api.groups import group, lags
 from odradek.broker.console.question import Question
@@ -66,7 +67,7 @@ def test_the_console_shows_no_lag(written):
     found = lags(written.client, Question({"groups": [*OURS, READER]}))
     assert found == {"lags": {**{name: [0, 0] for name in OURS}, READER: [LAG, 2]}, "partial": []}
     for name in OURS:
-        assert [row[-1] for row in group(written.client, Question({"id": name}))["offsets"]] == [None]
+        assert [row[-1] for row in group(RememberedAges(), written.client, Question({"id": name}))["offsets"]] == [None]
     readers = consumers(written.client, Question({"topic": written.topic}))["consumers"]
     assert [(each["id"], each["lag"]) for each in readers] == [(READER, LAG)]
 

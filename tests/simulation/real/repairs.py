@@ -671,8 +671,8 @@ def the_cut_end_of_a_log_is_kept_only_until_it_is_back(site):
     site.kill(3)
     site.flip(3, EVENTS, 0)
     site.start(3)
-    site.wait(lambda: len(removed) == 2, Invariant.REPAIR)
-    assert site.content(3) == site.content(1)
+    site.wait(lambda: site.content(3) == site.content(1), Invariant.REPAIR)
+    assert len(removed) == 1  # a synced batch is repaired in place, even after a crash
     assert not site.files(3, EVENTS, "*.salvaged")
 
 
