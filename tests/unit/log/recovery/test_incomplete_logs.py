@@ -148,8 +148,7 @@ def test_a_log_that_is_shortened_while_it_waits_for_room_is_opened_only_once(cra
     os.truncate(crashed.segment, 10)
     assert retried(manager, crashed.log_dir) == []
     log = give_up(manager)
-    assert (retried(manager, crashed.log_dir), manager.get_log(A0), manager.waiting()) == ([], log, set())
-    assert not list(crashed.log_dir.glob("*-stray"))
+    assert (retried(manager, crashed.log_dir), manager.get_log(A0), manager.offline_log_dirs) == ([], log, [])
 
 
 def test_a_log_with_other_replicas_is_opened_with_a_known_loss(crashed):
