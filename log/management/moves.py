@@ -20,6 +20,7 @@ from odradek.log.files.names import DirectoryKind, current_dir_name, renamed_dir
 from odradek.log.management.log_table import LogTable
 from odradek.log.management.maintenance import LogMaintenance
 from odradek.log.management.metrics import LogMetrics
+from odradek.log.partition.damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.chance import Chance
@@ -160,9 +161,7 @@ class LogMoves:
         tp = log.topic_partition
         other = None if log.is_future else self._table.get(tp)
         if other is not None:
-            spare, kept = sorted(
-                (log, other), key=lambda each: (_whole_up_to(each), each.size, each.topic_id is not None)
-            )
+            spare, kept = sorted((log, other), key=_rank)
             if _continues(kept, spare):
                 self._table.pop(tp, is_future=False)
                 self._metrics.remove_log(other)
@@ -197,6 +196,12 @@ def _sync_topic_id(log: PartitionLog) -> None:
     log.metadata_file.maybe_flush()
     with log.access.io("syncing partition.metadata"):
         fsync_directory(log.directory)
+
+
+def _rank(log: PartitionLog) -> tuple[int, int, int, bool]:
+    """Orders the copies of a log: by length, and then by how few of their offsets are damaged."""
+    damaged = sum(each.last_offset + 1 - each.first_offset for each in damage_of(log))
+    return _whole_up_to(log), -damaged, log.size, log.topic_id is not None
 
 
 def _whole_up_to(log: PartitionLog) -> int:

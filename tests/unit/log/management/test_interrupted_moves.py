@@ -11,6 +11,7 @@ import pytest
 from odradek.log.cleaner.manager import CleanerManager
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogError
+from odradek.log.files.seals import unseal
 from odradek.log.management.manager import LogManager
 from odradek.log.management.settings import LogManagerSettings
 from odradek.log.partition.partition_log import PartitionLog
@@ -90,7 +91,20 @@ def test_a_copy_with_a_gap_is_as_long_as_its_beginning(tmp_path: Path, policy: s
     future.roll()
     append(future, b"v", epoch=1)
     os.truncate(future.segments[0].path, future.segments[0].size // 2)
+    unseal(future.directory, [0])  # it had not been flushed
     (log,) = start_after_first_rename(tmp_path, manager, future, policy).all_logs()
+    assert contents(log) == [(0, b"v"), (1, b"v")]
+
+
+@pytest.mark.parametrize("damaged", [0, 1])
+def test_of_two_equally_long_copies_the_intact_one_is_used(tmp_path: Path, damaged: int) -> None:
+    manager, *logs = two_logs(tmp_path, [1, 1], [1, 1])
+    for log in logs:
+        log.flush()
+    manager.maintenance.checkpoint_recovery_points()
+    segment = Path(logs[damaged].active_segment.path)
+    segment.write_bytes(segment.read_bytes()[:-1] + b"?")
+    (log,) = start_after_first_rename(tmp_path, manager, logs[1]).all_logs()
     assert contents(log) == [(0, b"v"), (1, b"v")]
 
 
