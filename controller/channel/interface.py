@@ -6,11 +6,27 @@ from collections.abc import Callable, Iterable
 from typing import Any, Protocol
 
 from odradek.controller.zk.znodes.payloads import BrokerInfo
-from odradek.network.protocol.message import Request
+from odradek.network.protocol.message import Request, Response
 
 ResponseCallback = Callable[[Any], None]
 
 
+class BrokerConnection(Protocol):
+    """A connection to one broker. Every method but `close` is called by one thread."""
+
+    @property
+    def closed(self) -> bool: ...
+
+    def call(self, message: Request, version: int) -> Response:
+        """Send and wait for the response; raises `OSError` or `ProtocolError`."""
+        ...
+
+    def close(self) -> None:
+        """Close the connection. May be called from another thread, and then wakes `call`."""
+        ...
+
+
+# Opens a connection to a broker; raises OSError.
 class BrokerChannels(Protocol):
     """Ordered, retried delivery of requests to each broker; nothing here blocks.
 

@@ -11,9 +11,9 @@ import math
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
-from odradek.controller.channel.interface import ResponseCallback
+from odradek.controller.channel.interface import BrokerConnection, ResponseCallback
 from odradek.controller.channel.own_broker import ADVERTISED_CONNECT_MS, OwnBrokerConnection
 from odradek.controller.config import ControllerConfig
 from odradek.controller.zk.znodes.payloads import BrokerInfo
@@ -37,22 +37,6 @@ logger = logging.getLogger("controller.channel.manager")
 RETRY_BACKOFF_MS = 100
 
 
-class BrokerConnection(Protocol):
-    """A connection to one broker. Every method but `close` is called by one thread."""
-
-    @property
-    def closed(self) -> bool: ...
-
-    def call(self, message: Request, version: int) -> Response:
-        """Send and wait for the response; raises `OSError` or `ProtocolError`."""
-        ...
-
-    def close(self) -> None:
-        """Close the connection. May be called from another thread, and then wakes `call`."""
-        ...
-
-
-# Opens a connection to a broker; raises OSError.
 Connect = Callable[[BrokerInfo], BrokerConnection]
 LocalAddress = Callable[[str], tuple[str, int] | None]
 """Where this process reaches one of its own listeners, if that is bound."""

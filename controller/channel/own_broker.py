@@ -15,7 +15,7 @@ from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.socket_wrappers import ConnectionFailed
 
 if TYPE_CHECKING:
-    from odradek.controller.channel.manager import BrokerConnection
+    from odradek.controller.channel.interface import BrokerConnection
     from odradek.network.protocol.message import Request, Response
 
 logger = logging.getLogger("controller.channel.own_broker")

@@ -7,6 +7,7 @@ import re
 _REWORDED = {
     # Commands do not find a program's cluster by themselves, so they would show another one.
     r"; (?:`odradek [^`]*` shows|see `odradek )[^;\n]*": "",
+    r" \(`odradek produce --compression zstd`\)": "",
     r"or use --if-not-exists to keep the existing topic": "or remove the topic first with delete_topic() or reset()",
     r"start more brokers, or use a smaller --replication-factor": "use more brokers, or a smaller replication_factor",
     r"first port with --port": "first port with port=, or free ports with port=0",

@@ -49,5 +49,5 @@ def test_a_group_that_also_reads_a_hidden_topic_shows_its_lag_in_the_others(monk
 def test_only_a_denied_group_gets_the_status_that_ends_its_page(error, status):
     response = DescribeGroupsResponse(groups=[DescribedGroup(error_code=error)])
     with pytest.raises(Problem) as raised:
-        groups.group(SimpleNamespace(call_coordinator=lambda *_: response), Question({"id": "g"}))
+        groups.group(None, SimpleNamespace(call_coordinator=lambda *_: response), Question({"id": "g"}))
     assert raised.value.status == status

@@ -221,6 +221,10 @@ class FlakyConnection:
     def close(self) -> None:
         self._closed.set()
 
+    @property
+    def closed(self) -> bool:
+        return self._closed.is_set()
+
 
 def test_channel_keeps_order_and_repeats_the_same_request() -> None:
     log: list[int] = []

@@ -324,13 +324,12 @@ def test_a_raised_offset_of_the_active_segments_only_batch_is_not_believed(tmp_p
     for each in tmp_path.glob(lost) if lost else ():
         each.unlink()
     broker.start()
-    if not lost:  # it is known to be flushed
+    if "recovery-point" not in lost:  # it is known to be flushed
         assert (broker.log.log_end_offset, path.read_bytes()) == (segment.base_offset + 1, damaged)
         assert [each[1:3] for each in broker.log.losses.damage] == [(segment.base_offset, segment.base_offset)]
         return
     assert (broker.log.log_end_offset, broker.consume()) == (segment.base_offset, records)
-    is_torn_write = "cleanshutdown" in lost
-    assert [each.read_bytes() for each in path.parent.glob("*.salvaged")] == ([] if is_torn_write else [damaged])
+    assert [each.read_bytes() for each in path.parent.glob("*.salvaged")] == [damaged]
 
 
 @pytest.mark.parametrize("kept", [0, 1])

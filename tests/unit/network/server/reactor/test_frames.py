@@ -61,7 +61,7 @@ def test_successors_go_on_past_the_frames_that_were_cut_at_once():
 
 
 def test_a_header_takes_nothing_from_the_one_before_it():
-    choice, connection = random.Random(1), SimpleNamespace(last_header=None, info=None)
+    choice, connection = random.Random(1), SimpleNamespace(last_header=None, info=None, apis=0)
     for number in range(500):
         key, version = choice.choice([(0, 7), (0, 9), (0, 9), (0, 9), (1, 7)])
         tags = choice.choice([None, None, {5: b"x"}]) if version == 9 else None
@@ -71,7 +71,10 @@ def test_a_header_takes_nothing_from_the_one_before_it():
 
 
 def test_a_cut_or_unserved_header_is_refused_after_a_good_one():
-    connection, good = SimpleNamespace(last_header=None, info=None), encode_request_header(RequestHeader(0, 9, 1, "a"))
+    connection, good = (
+        SimpleNamespace(last_header=None, info=None, apis=0),
+        encode_request_header(RequestHeader(0, 9, 1, "a")),
+    )
     request_in(good, connection, None, 0)
     for length in range(len(good)):
         with pytest.raises(ProtocolError):
