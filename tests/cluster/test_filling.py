@@ -9,6 +9,8 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPar
 from odradek.broker.security.authorization import Operation
 from odradek.client.admin.origins import read_origins, require_filling, write_origins
 from odradek.client.errors import CommandError
+from odradek.copying.copier.cluster_source import tails
+from odradek.copying.offsets import partitions_of
 from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import BatchBuilder
 from odradek.log.records.stored_checks import gap_batch
@@ -161,11 +163,20 @@ def test_only_consumers_that_hide_it_get_the_control_record(cluster):
         return [(it.base_offset, it.next_offset, it.is_control, it.partition_leader_epoch) for it in found]
 
     stored, closed = [(0, 1, False, 0), (1, 4, False, 0)], [(0, 1, False, 0), (1, 3, False, 0), (3, 4, True, 0)]
-    assert batches(version=12) == stored, "the copier needs a topic that it fills as it is"
     set_origin(cluster, topic, Opened(ORIGIN_ID, (4,)))
-    assert batches(version=4) == batches(version=11) == batches(version=12) == closed
+    assert batches(version=11) == batches(version=12) == closed
     assert batches(3) == closed[1:]
     assert batches(version=10) == batches(replica_id=-2) == stored
+    assert batches(version=4) == stored, "kafka-python 2.0.2 delivers control records"
+
+
+@pytest.mark.parametrize("end", [2, 4])
+def test_the_copier_finds_the_last_record_of_a_topic_that_it_has_ended_with_a_gap(cluster, end):
+    topic = marked(cluster)
+    fill(cluster, topic, 0, copied(0), gap_batch(1, end))
+    with cluster.client() as client:
+        (tail,) = tails(client, partitions_of(topic, 1)).values()
+    assert (tail.last.base_offset, tail.end) == (0, end)
 
 
 def test_a_record_that_ends_like_a_gap_batch_is_served_as_it_is(cluster):

@@ -11,7 +11,8 @@ Later versions of Fetch, and fetches beyond the copied offsets, get the batches 
 
 librdkafka moves its position only for records, so a stream processor that recovers up to the end of a log would wait
 for ever at a last empty batch. Consumers therefore get a control record at the last offset of such a batch, which
-they do not deliver. kafka-go would deliver it, and goes without. The log itself is not changed.
+they do not deliver. kafka-go and kafka-python 2.0.2 would deliver it, so versions of Fetch up to kafka-go's go without.
+The log itself is not changed.
 """
 
 from __future__ import annotations
@@ -34,10 +35,8 @@ from odradek.log.records.record import BatchBuilder
 
 _KAFKA_GO_VERSION, _KAFKAJS_VERSION = 10, 11
 """The latest versions of Fetch that they use."""
-_CONTROL_VERSION = 4
-"""Earlier versions of Fetch know no control records."""
-_COPIER_VERSION = 12
-"""The copier finds the last batch of a topic that it fills with this version, and needs the batch as it is stored."""
+_COPIER_VERSIONS: Final = (12, 13)
+"""The copier finds the last batch of a topic that it fills with these, and needs the batch as it is stored."""
 _LEADING_BYTES: Final = 1024 * HEADER_SIZE
 _EMPTY_END: Final = struct.pack(">qhii", -1, -1, -1, 0)
 """The last bytes of an empty batch without a producer."""
@@ -71,12 +70,10 @@ def close_last_gap(log: PartitionLog, result: LogReadResult, params: FetchParams
     `has_rolled`: the active segment is empty. Then offsets that were given up may end a log that is no copy.
     """
     version, last_offset = params.version, _end(result, params) - 1
-    is_wanted = (
-        params.replica_id == CONSUMER_REPLICA_ID and version >= _CONTROL_VERSION and version != _KAFKA_GO_VERSION
-    )
+    is_wanted = params.replica_id == CONSUMER_REPLICA_ID and version > _KAFKA_GO_VERSION
     if not (is_wanted and result.size >= HEADER_SIZE and (has_rolled or _is_copied(log, last_offset))):
         return
-    if version == _COPIER_VERSION and is_filling(log):
+    if version in _COPIER_VERSIONS and is_filling(log):
         return
     if _read(result, result.size - len(_EMPTY_END), result.size) != _EMPTY_END:
         return
