@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import Executor
 from dataclasses import dataclass, replace
 
+from odradek.client.admin.topics import current_ids
 from odradek.cluster_file.model import TopicSpec
 from odradek.cluster_file.writing import to_text
 from odradek.copying.backup.catalog import CatalogWriter, RunEntry, readable_runs
@@ -27,7 +28,6 @@ from odradek.copying.subjects import read_subjects
 from odradek.log.remote.store.interface import Store
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.origin_tags import Fate
 from odradek.reporting.plurals import counted, first_few
 from odradek.schemas.registry.admin import RegistryAdmin
@@ -120,11 +120,10 @@ class Creation:
         One that was not `copied` before counts as deleted before the run, unless it is named or has been created again.
         """
         deleted = set()
-        for name, now in self.client.metadata(set(failed).intersection(found.names)).topics.items():
-            is_gone = now.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-            if name in copied and (is_gone or (not now.error and now.topic_id != found.topics[name].topic_id)):
+        for name, topic_id in current_ids(self.client, set(failed).intersection(found.names)).items():
+            if name in copied and topic_id != found.topics[name].topic_id:
                 deleted.add(name)
-            elif is_gone and name not in self.selection.named:
+            elif topic_id is None and name not in self.selection.named:
                 self.note(f"Topic {name} was deleted before it was copied.")
                 deleted.add(name)
         return deleted

@@ -1,15 +1,20 @@
 """A run that counts as whole has all that was selected, and can be restored."""
 
 import threading
+from dataclasses import replace
 
 import pytest
 
 import odradek
-from odradek.copying.backup import catalog
+from odradek.copying.backup import catalog, creating
 from odradek.copying.backup.creating import Creation
 from odradek.copying.copier.rounds import Copier
+from odradek.copying.transfer import Transfer
 from odradek.log.remote.store.folder import FolderStore
 from odradek.log.remote.store.interface import NotFound
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.cluster_metadata import ClusterMetadata
+from odradek.network.protocol.errors import ErrorCode
 from tests.support.backups import DAY_MS, SECURED, Site, after_call, earlier_by, interrupted
 from tests.support.polling import eventually
 from tests.support.transactions import transactional_producer
@@ -89,6 +94,38 @@ def test_a_topic_that_is_deleted_before_it_is_copied_fails_only_if_it_is_named(s
     with after_call(Creation, "survey", lambda: site.cluster.delete_topic("passing")):
         assert "passing" in site.create(*selection, code=int(bool(selection))).err
     assert (site.topics_of(1), site.runs("whole")) == ({"orders"}, [not selection])
+
+
+def test_a_broker_that_has_just_started_does_not_make_a_failed_topic_seem_deleted(site, monkeypatch):
+    """Until the controller reaches it, it knows no brokers and no topics."""
+    site.fill("orders", "a")
+    site.acl("add --principal User:ANONYMOUS --operation describe --operation describe-configs --topic orders")
+    metadata, copy_results = ClusterClient.metadata, creating.copy_results
+
+    def unreached(client, names, *_):
+        monkeypatch.setattr(ClusterClient, "metadata", metadata)
+        unknown = {"error": ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "partitions": {}}
+        return ClusterMetadata(
+            topics={name: replace(it, **unknown) for name, it in metadata(client, names).topics.items()}
+        )
+
+    def restart_after(*arguments):
+        held = copy_results(*arguments)
+        monkeypatch.setattr(ClusterClient, "metadata", unreached)
+        return held
+
+    monkeypatch.setattr(creating, "copy_results", restart_after)
+    assert "lacks topic orders" in site.create(code=1).err
+
+
+def test_a_restore_that_is_interrupted_before_it_opens_a_transactional_topic_can_be_repeated(site, other):
+    site.fill("orders")
+    open_transaction(site, "shop", "orders", b"a").commit_transaction(30)
+    site.create()
+    with interrupted(Transfer, "settle"):
+        other.restore()
+    other.restore()
+    assert other.values("orders") == ["a"]
 
 
 def test_a_run_of_the_cluster_that_a_topic_has_left_fails_and_is_stored(site, other):
