@@ -46,7 +46,10 @@ def decide(
     last = max(runs, key=lambda each: each.number)
     own = sorted((each for each in runs if each.cluster_id == last.cluster_id), key=lambda each: -each.number)
     kept = [it.number for it in described_runs(store, own) if it.is_whole and it.selection == last.selection][:count]
-    between = [each.number for each in own if kept[-1] < each.number < kept[1]] if len(kept) > 2 else []
+    middle = [each for each in own if kept[-1] <= each.number < kept[1]] if len(kept) > 2 else []
+    # The runs before the kept ones are compared with these, which are the oldest of each selection.
+    oldest = {each.selection: each.number for each in middle if each.is_whole}.values()
+    between = {each.number for each in middle}.difference(oldest)
     sizes: dict[int, dict[str, int]] = {}
 
     def described() -> Iterator[tuple[RunEntry, SavedRun]]:
@@ -56,7 +59,7 @@ def decide(
 
     result, losses = Keeping(), {each.number: dict(each.losses) for each in own}
     for entry, name, what in find_losses(described(), existing):
-        if name not in entry.losses and not (between and entry.number == kept[-1]):  # its next run is not read
+        if name not in entry.losses and not (between and entry.number in oldest):  # its next run may be unread
             losses[entry.number][name] = now_ms
             until = f"at least until {time_text(now_ms + hold_ms)}"
             if hold_ms:

@@ -219,3 +219,12 @@ def test_keep_finds_each_loss_without_the_runs_in_between(seed):
             left = backup.keep(6, topics, hold_days=9)
             assert all(name in left.get(run, "") for run, name in lost.items() if number <= run + 9)
             assert all(names == lost.get(run) for run, names in left.items() if run <= number - 6)
+
+
+def test_keep_holds_only_the_last_copy_of_another_selections_deleted_topic():
+    backup = Backup()
+    for _ in range(5):
+        backup.add("b", selected="b").add("a", selected="a")
+    backup.add("a", selected="a")
+    left = [backup.add("a", selected="a").keep(5, "a", hold_days=9) for _ in range(3)]
+    assert [[run for run, names in each.items() if names == "b"] for each in left] == [[7, 9], [9], [9]]
