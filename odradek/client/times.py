@@ -30,13 +30,15 @@ _PART = re.compile(r"([0-9]{1,18}(?:\.[0-9]{1,9})?) *([a-z]+) *")
 _ISO_DURATION = re.compile(r"P([0-9]+D)?(?:T(?=[0-9])([0-9]+H)?([0-9]+M)?([0-9.]+S)?)?", re.IGNORECASE)
 _DATETIME = re.compile(
     r"""(?P<date>\d{4}-?(?:\d\d-?\d\d|W\d\d(?:-?\d)?))
-    (?:[^\d+-](?P<time>\d\d(?::?\d\d(?::?\d\d(?:[.,]\d+)?)?)?)|(?![+-]))
+    (?![+-]\d\d(?::?\d\d)?$)
+    (?:\D(?P<time>\d\d(?::?\d\d(?::?\d\d(?:[.,]\d+)?)?)?))?
     \ ?(?P<zone>Z|UTC|GMT|(?:UTC|GMT)?(?P<offset>[+-]\d\d(?::?\d\d){0,2}))?""",
     re.VERBOSE | re.ASCII,
 )
 """`fromisoformat` alone reads `01.30` as a fraction of a second, and the zone of `2026-01-31+01:00` as its time."""
-_PLAUSIBLE_MS = range(946_684_800_000, 253_402_300_800_000)
-"""The years from 2000 to 9999."""
+_YEAR_2000_MS = 946_684_800_000
+_MS_DIGITS = 13
+"""A longer number counts a smaller unit, or is a date such as `20260131120000`."""
 
 
 def parse_duration(text: str) -> int | None:
@@ -103,9 +105,10 @@ def timestamp_ms(text: str, option: str, now_ms: int | None = None) -> int:
 def cutoff_ms(text: str, option: str, now_ms: int) -> int:
     """`timestamp_ms` where a misread time loses records: a date needs a zone, and the year must be 2000 or later."""
     milliseconds = timestamp_ms(text, option, now_ms)
-    if milliseconds not in _PLAUSIBLE_MS:
+    if milliseconds < _YEAR_2000_MS or (text.isdigit() and len(text) > _MS_DIGITS):
+        when = "before the year 2000" if milliseconds < _YEAR_2000_MS else "centuries ahead"
         forms = "a number counts milliseconds since 1970, and a date is written as 2026-01-31T12:00Z"
-        raise CommandError(f"{option} {text!r} is not in the years from 2000 to 9999; {forms}", exit_code=2)
+        raise CommandError(f"{option} {text!r} is {when}; {forms}", exit_code=2)
     if (found := _DATETIME.fullmatch(text.strip())) and not found["zone"] and not text.isdigit():
         example = f"{found['date']}T{found['time'] or '00:00'}"
         cure = f"write {example}Z for UTC, or add the offset of your local time, as in {example}+01:00"

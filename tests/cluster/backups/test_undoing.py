@@ -140,8 +140,8 @@ def test_the_runbook_undoes_bad_records_and_can_be_undone(site):
 @pytest.mark.parametrize(
     ("until", "reason"),
     [
-        ("1799582400", "not in the years from 2000"),
-        ("20270111", "not in the years from 2000"),
+        ("1799582400", "before the year 2000"),
+        ("20270111", "before the year 2000"),
         ("2027-01-10 01.30", "is not a duration"),
         ("2027-01-10 14:00", "has no time zone"),
     ],

@@ -62,6 +62,7 @@ NOON_MS = 1_799_582_400_000  # of 2027-01-10, in UTC
         "2027-01-10 13:00:00 +0100",
         "2027-01-10 13:00 UTC+01",
         "2027-01-10 -12:00",
+        "2027-01-10-12:00Z",
         "20270110T1200Z",
         "2027-W01-7T12Z",
         str(NOON_MS),
@@ -72,16 +73,20 @@ def test_cutoffs(text):
     assert cutoff_ms(text, "--until", now_ms=NOON_MS + 3_600_000) == NOON_MS
 
 
-@pytest.mark.parametrize("text", ["2027-01-10 12:00", "2027-01-10_12:00:00", "20270110T12"])
+@pytest.mark.parametrize(
+    "text", ["2027-01-10 12:00", "2027-01-10_12:00:00", "2027-01-10-12:00:00", "20270110-120000", "20270110T12"]
+)
 def test_only_a_cutoff_needs_a_zone(text):
     assert timestamp_ms(text, "--since") == NOON_MS
     with pytest.raises(CommandError, match="has no time zone"):
         cutoff_ms(text, "--until", NOON_MS)
 
 
-@pytest.mark.parametrize("text", [str(NOON_MS // 1000), "20270111", str(NOON_MS * 1000), "1999-12-31 UTC", "9999w"])
+@pytest.mark.parametrize(
+    "text", [str(NOON_MS // 1000), "20270111", "20270110120000", str(NOON_MS * 1000), "1999-12-31 UTC", "9999w"]
+)
 def test_a_cutoff_in_another_age_is_refused(text):
-    with pytest.raises(CommandError, match="not in the years from 2000 to 9999"):
+    with pytest.raises(CommandError, match=r"is before the year 2000|is centuries ahead"):
         cutoff_ms(text, "--until", NOON_MS)
 
 
