@@ -69,7 +69,7 @@ class Transfer:
         self._site = Site(client, adds_only=True)
         self.findings = Findings()
         self.recreated: set[str] = set()
-        """The topics that a copier has deleted and created again."""
+        """The copies that have begun from nothing, and have not caught up yet."""
         self._specs: Mapping[str, TopicSpec] = {}
         self._accepted: set[Drift] = set()
         self._imported: Subjects | None = None

@@ -15,7 +15,8 @@ from tests.support import wire
 from tests.support.backups import backup, content
 from tests.support.commands import run
 from tests.support.copy_models import Killed
-from tests.support.moves import acls_of, administer, commit, committed, member, origin_of, two_clusters
+from tests.support.guarded import bearer, running_guarded
+from tests.support.moves import Move, acls_of, administer, commit, committed, member, origin_of, two_clusters
 from tests.support.polling import TIMEOUT_S, eventually
 from tests.support.transactions import transactional_producer
 
@@ -86,6 +87,50 @@ def test_the_way_back_drops_the_position_of_a_group_that_has_been_deleted(move):
     administer(move.new, f"groups delete {topic}")
     move.back.ok("--topic", topic, *SWITCH)
     assert committed(move.old, topic, topic)[0] == -1
+
+
+def test_the_way_back_keeps_a_group_whose_offsets_the_login_may_not_commit(move):
+    topic = move.topic()
+    with member(move.old, topic, topic):
+        pass
+    commit(move.old, topic, topic, 5)
+    move.ok("--topic", topic, *SWITCH)
+    for rule in ("--operation all", "--deny --operation read"):
+        administer(move.old, f"acls add --principal User:ANONYMOUS --group {topic} {rule}")
+    move.back.refused(f"refuses the positions of group {topic}", "--topic", topic, "--once")
+    assert committed(move.old, topic, topic)[0] == 5
+
+
+def test_a_switch_needs_only_the_rights_in_the_manual(zookeeper, tmp_path):
+    rights = {
+        "old": {
+            "--topic *": "read describe-configs alter write",
+            "--group *": "describe describe-configs",
+            "--cluster": "describe describe-configs",
+        },
+        "new": dict.fromkeys(("--topic *", "--group *", "--cluster"), "all"),
+    }
+    with contextlib.ExitStack() as stack:
+        old, new = (
+            stack.enter_context(running_guarded(["odradek"], tmp_path / it, f"{zookeeper}/{wire.fresh_name(it)}"))
+            for it in rights
+        )
+        for side, own in zip((old, new), rights.values(), strict=True):
+            for resource, operations in own.items():
+                listed = " ".join(f"--operation {each}" for each in operations.split())
+                administer(side.cluster, f"acls add --principal User:mover {resource} {listed}")
+        plain = Move(old.cluster, new.cluster)
+        commit(plain.old, "billing", topic := plain.topic(), 4)
+        theirs, ours = (
+            str(it.client_file(tmp_path / f"{at}.properties", "OAUTHBEARER", bearer("mover")))
+            for at, it in enumerate((old, new))
+        )
+        words = "migrate", "--from", old.address(), "--from-command-config", theirs, "-b", new.address()
+        for options in (["--once"], [*SWITCH, "--allow-risky"]):  # the source lacks the target's grants
+            done = run(*words, "--command-config", ours, *options)
+            assert (done.code, "Not moved" in done.out) == (0, False), done
+        assert (plain.end(topic), committed(plain.new, "billing", topic)[0]) == (10, 4)
+        assert (accepts(plain.old, topic), accepts(plain.new, topic)) == (False, True)
 
 
 def test_closing_lets_a_transaction_end(move, monkeypatch):

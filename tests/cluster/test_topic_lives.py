@@ -10,9 +10,10 @@ import pytest
 from confluent_kafka import TopicPartition as Position
 
 from odradek.client.admin.topics import create_topics, new_topic
-from odradek.copying.copier import marks
-from odradek.copying.migration import finishing
+from odradek.copying.copier import marks, rounds
+from odradek.copying.migration import finishing, reclaiming, standby
 from odradek.copying.transfer import Transfer
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import Connection
 from odradek.network.client.group_offsets import commit_offsets
 from tests.cluster.test_standby_port import follow
@@ -129,6 +130,35 @@ def test_a_failover_does_not_call_an_unfinished_first_copy_young(move):
     assert re.search(f"{topic} is .* old, and may never have caught up", fail_over(move.new).err)
 
 
+def test_a_failover_does_not_call_a_copy_young_that_was_being_copied_afresh(move):
+    topic, real = move.topic(), rounds.Copier.catch_up
+
+    def catch_up(copier, closing):
+        if not copier.topics:
+            return real(copier, closing)
+        copier._outdate(TopicPartition(topic, 0), rounds._MISSED)
+        copier._start_afresh()
+        raise KeyboardInterrupt
+
+    with (
+        mock.patch.object(rounds.Copier, "catch_up", catch_up),
+        mock.patch.object(standby.Standby, "_survey", return_value=standby.DEFINITIONS_MS),
+    ):
+        move.ok()
+    assert (move.end(topic), "may never have caught up" in fail_over(move.new).err) == (0, True)
+
+
+def test_a_stale_copy_that_cannot_be_deleted_stops_no_other_topic(make_cluster):
+    move = Move(make_cluster(["odradek"]), make_cluster(["odradek"], settings={"delete.topic.enable": "false"}))
+    stale, other = move.topic(name="app-counts-repartition"), move.topic()
+    move.ok("--once")
+    recreate(move, stale)
+    move.write(other, 2)
+    commit(move.old, "billing", other, 12)
+    move.refused(f"cannot delete topic {stale}", "--once")
+    assert (move.end(other), committed(move.new, "billing", other)[0]) == (12, 12)
+
+
 @pytest.mark.parametrize(("topic", "count"), [("app-counts-repartition", 10), ("empty", 0)])
 def test_a_stale_copy_without_lasting_records_is_replaced_unasked(move, topic, count):
     move.topic(count, topic)
@@ -217,7 +247,7 @@ def test_groups_are_reset_once_and_then_keep_what_they_read_on_the_former_main(m
         read_up_to(move.old, group, topic, 5)
     move.ok(*SWITCH)
     administer(move.new, "groups delete dropped")
-    assert f"group dropped loses these offsets on the target, as the source has none: {topic}-0 at 5" in (
+    assert f"group dropped loses its offsets on the target that the source lacks: {topic}-0 at 5" in (
         move.back.ok("--once").err
     )
     for group in ("stays", "new"):
@@ -226,6 +256,35 @@ def test_groups_are_reset_once_and_then_keep_what_they_read_on_the_former_main(m
     for options in (["--once"], SWITCH):
         move.back.ok(*options)
         assert [committed(move.old, it, topic)[0] for it in ("stays", "new", "rewound", "dropped")] == [8, 8, 2, -1]
+
+
+def test_a_reset_that_is_killed_after_it_has_deleted_a_group_is_repeated(move):
+    topic, real = move.topic(configs=PLAIN), reclaiming.delete_group
+    read_up_to(move.old, "billing", topic, 5)
+    move.ok(*SWITCH)
+
+    def delete(*arguments):
+        real(*arguments)
+        raise Killed
+
+    with mock.patch.object(reclaiming, "delete_group", delete), pytest.raises(Killed):
+        move.back.run("--once")
+    assert committed(move.old, "billing", topic)[0] == -1
+    move.back.ok("--once")
+    assert committed(move.old, "billing", topic)[0] == 5
+
+
+def test_a_group_that_also_read_a_diverged_topic_follows_a_later_rewind(move):
+    level, diverged = move.topic(), move.topic()
+    for topic in (level, diverged):
+        read_up_to(move.old, "billing", topic, 8)
+    move.ok("--once")
+    move.write(diverged, 1)
+    assert fail_over(move.new).code == 0
+    move.back.ok("--once", "--reclaim", "--allow-risky")
+    commit(move.new, "billing", level, 2)
+    move.back.ok(*SWITCH)
+    assert [committed(move.old, "billing", each)[0] for each in (level, diverged)] == [2, 8]
 
 
 def test_a_topic_is_not_reclaimed_under_a_group_that_would_stay_ahead(move):

@@ -22,7 +22,7 @@ from odradek.copying.inventory.reading import as_source, read_progress, with_def
 from odradek.copying.inventory.topics import is_stale, open_copies_of
 from odradek.copying.migration.allowances import with_allowances
 from odradek.copying.migration.quiet import groups_with_members
-from odradek.copying.migration.reclaiming import reclaim, unrelated
+from odradek.copying.migration.reclaiming import RECLAIMED, reclaim, unrelated
 from odradek.copying.offsets import partitions_of
 from odradek.copying.results import behind, copy_results, holders
 from odradek.copying.selection import Selection, unmatched
@@ -157,7 +157,7 @@ class Migration:
         `wait_ms` limits the wait for the transactions in a topic that is reclaimed.
         """
         self.note_fates(plan)
-        if plan.topics_that_are(Standing.CLOSED, Standing.OPEN, Standing.DIVERGED):
+        if plan.topics_that_are(*RECLAIMED):
             plan = reclaim(self.transfer, plan, self.survey, wait_ms)
         self.transfer.confirm(plan)
         return self.transfer.prepare(plan)
@@ -171,6 +171,7 @@ class Migration:
             name: Filling(it.topic_id, complete_ms=began_ms, checked_ends=copier.checked_ends(name), has_caught_up=True)
             for name, it in copier.topics.items()
         }
+        self.transfer.recreated.difference_update(copier.topics)
 
     def forget_copier(self) -> None:
         """Go on from what the target has, and not from what the copier remembers."""
@@ -184,7 +185,7 @@ class Migration:
         changed = {}
         for name, old in read_origins(self.transfer.client, self._progress).items():
             topic = self.copier.topics.get(name)
-            if isinstance(old, Filling) and (topic or name not in self.transfer.recreated):
+            if isinstance(old, Filling) and name not in self.transfer.recreated:
                 new = self._progress[name] if topic else replace(self._progress[name], checked_ends=old.checked_ends)
                 is_due = not old.has_caught_up or new.complete_ms - old.complete_ms >= precision_ms
                 if is_due or new.checked_ends != old.checked_ends or (topic and topic.is_compacted):
@@ -234,15 +235,16 @@ class Migration:
         self.copy_records(plan.admitted)
         self.note_progress()
         copier, audience, wanted = self.copier, self.transfer.audience, plan.wanted
+        refused = [reason for (kind, *_), reason in self.transfer.findings.left_out.items() if kind == "positions"]
         if not ((first := self.compare_positions(plan, wanted, copier.ends)).positions or wanted.markers):
             for sentence in first.notes + holders(self.source, behind(wanted, copier.positions)):
                 audience.warn(sentence)
-            return []
+            return refused
         held = copy_results(self.source, copier, wanted, wait_ms, audience.note)
         held += [f"topic {name} is behind" for name in stalled(plan, copier.failures)]
         if held:
             return [f"the groups keep their earlier positions, since {'; '.join(held)}"]
-        return self.bring_positions(self.compare_positions(plan, wanted, copier.ends))
+        return refused + self.bring_positions(self.compare_positions(plan, wanted, copier.ends))
 
     def lags(self, progress: Inventory, names: Collection[str]) -> dict[str, int]:
         """Return by topic how many of the offsets in `progress` the copier has not read."""

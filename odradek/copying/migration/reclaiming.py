@@ -37,6 +37,7 @@ from odradek.network.client.group_offsets import delete_group
 from odradek.network.protocol.origin_tags import ORIGINAL, Ancestor, Filling
 from odradek.network.protocol.uuids import ZERO_UUID
 
+RECLAIMED = Standing.CLOSED, Standing.OPEN, Standing.DIVERGED
 _FOR_EVER = TopicSettings({POLICY: "delete", RETENTION_MS: UNLIMITED, RETENTION_BYTES: UNLIMITED}, {})
 
 
@@ -61,7 +62,7 @@ def unrelated(source: ClusterClient, target: ClusterClient, plan: Plan) -> dict[
     without_ids = [
         name for name in plan.topics_that_are(Standing.DONE) if plan.wanted.topics[name].topic_id == ZERO_UUID
     ]
-    for name in plan.topics_that_are(Standing.CLOSED, Standing.OPEN, Standing.DIVERGED) + without_ids:
+    for name in plan.topics_that_are(*RECLAIMED) + without_ids:
         theirs, ours = plan.wanted.topics[name], plan.present.topics[name]
         bounds = zip(theirs.starts, ours.starts, common_ends(theirs, ours) or (), strict=False)
         ranges |= {TopicPartition(name, at): range(max(starts), end) for at, (*starts, end) in enumerate(bounds)}
@@ -92,14 +93,17 @@ def reclaim(transfer: Transfer, plan: Plan, survey: Callable[[], Plan], wait_ms:
         if not (former := plan.present.topics[name]).origin.is_open:
             if not is_disposable(name, plan.wanted.topics[name], former):
                 _save_surplus(transfer, plan, name)
-            if _is_unchanged(client, plan, name):
-                delete_copy(client, name)
+            try:
+                if _is_unchanged(client, plan, name):
+                    delete_copy(client, name)
+            except CommandError as error:
+                transfer.fail({name: str(error)})
     _reset_groups(transfer, plan)
     transfer.fail(
         change_origins(client, {name: _refilled(plan, name) for name in plan.topics_that_are(Standing.CLOSED)})
     )
     plan = survey()
-    if left := plan.topics_that_are(Standing.CLOSED, Standing.OPEN, Standing.DIVERGED):
+    if left := plan.topics_that_are(*RECLAIMED):
         raise CommandError(f"topic {left[0]} has changed on the target meanwhile; run the command again")
     return plan
 
@@ -121,24 +125,22 @@ def _resets(plan: Plan) -> Iterator[tuple[Group, Positions, Positions]]:
 def _reset_groups(transfer: Transfer, plan: Plan) -> None:
     """Take the groups back to the source's offsets. Those that a reader of the copy commits later then stay.
 
-    A group is created anew where that loses nothing, so that it counts as such a reader only once it has members again.
+    A group that reads no other topics is created anew, so that it counts as such a reader only once it has members
+    again. If the command is killed in between, the next one brings the source's offsets.
     """
+    others = within(plan.present.groups, set(plan.present.names).difference(plan.topics_that_are(*RECLAIMED)))
     for group, held, wanted in _resets(plan):
-        is_renewed = (
-            group.name in plan.present.used_groups and held == plan.present.groups[group] and not group.is_share
-        )
+        is_renewed = group.name in plan.present.used_groups and not (group.is_share or group in others)
         if group.name in plan.present.active_groups or (wanted == held and not is_renewed):
             continue
         if not _is_unchanged(transfer.client, plan, min(held)[0]):
             return
-        if is_renewed:
-            delete_group(transfer.client, group.name)
-        for problem in transfer.bring_positions({group: wanted}):
-            transfer.audience.warn(problem)
+        if transfer.bring_positions({group: wanted}):  # the next plan names the refusal
+            continue
+        if is_renewed and not delete_group(transfer.client, group.name):
+            transfer.bring_positions({group: wanted})
         if lost := positions_text({at: own for at, own in held.items() if wanted[at] == NO_OFFSET}):
-            transfer.audience.warn(
-                f"group {group.name} loses these offsets on the target, as the source has none: {lost}"
-            )
+            transfer.audience.warn(f"group {group.name} loses its offsets on the target that the source lacks: {lost}")
 
 
 def _refilled(plan: Plan, name: str) -> Filling:
@@ -169,6 +171,4 @@ def _save_surplus(transfer: Transfer, plan: Plan, name: str) -> None:
     if problem or not all(has_all_records(reader, each, offsets, saved) for each, offsets in surplus.items()):
         reason = problem or "some are missing there"
         raise CommandError(f"topic {name} stays on the target, since its records cannot be saved in {saved}: {reason}")
-    transfer.audience.warn(
-        f"the records of topic {name} that the source lacks are saved in topic {saved} on the target"
-    )
+    transfer.audience.warn(f"the target's records of topic {name} that the source lacks are saved in topic {saved}")

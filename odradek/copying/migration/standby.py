@@ -153,7 +153,7 @@ class Standby:
         gone = {name for name, topic_id in ids.items() if topic_id != plan.wanted.topics[name].topic_id}
         failures = {name: reason for name, reason in copier.failures.items() if name not in gone}
         self._copied = _Copied(copier.positions, copier.ends, failures, gone)
-        migration.transfer.recreated.difference_update(copier.topics, gone)
+        migration.transfer.recreated.difference_update(gone)
         if not stalled(plan, failures):  # a round without topics has not asked the source
             self._complete_ms[RECORDS] = began_ms if copier.topics else plan.wanted.taken_ms
 
@@ -227,11 +227,8 @@ class Standby:
             return
         self._waiting = None
         plan, is_copied_afresh = self.plan, bool(migration.transfer.recreated)
-        is_planned = waiting.taken_ms <= plan.wanted.taken_ms or waiting.topics.keys() <= {
-            *plan.standings,
-            *plan.refused,
-        }
-        if is_copied_afresh or not is_planned or plan.admitted & waiting.unread_topics.keys():
+        has_new = waiting.taken_ms > plan.wanted.taken_ms and waiting.topics.keys() - {*plan.standings, *plan.refused}
+        if is_copied_afresh or has_new or plan.admitted & waiting.unread_topics.keys():
             return  # the copy of some topic may lack results
         if refusals := migration.bring_positions(migration.compare_positions(self.plan, waiting, self._copied.ends)):
             raise CommandError("; ".join(refusals))
