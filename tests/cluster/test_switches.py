@@ -196,7 +196,7 @@ def test_an_interrupted_switch_is_given_up_or_finished(move, tmp_path):
     with killed_before_the_opening():
         move.run("--topic", topic, *SWITCH)
     assert (accepts(move.old, topic), accepts(move.new, topic)) == (False, False)
-    backup(move.old.bootstrap, "create", tmp_path / "closed", "--topic", topic)
+    assert "are closed on" in backup(move.old.bootstrap, "create", tmp_path / "closed", "--topic", topic, code=1).err
     lost = run("migrate", "--finish", "--without-source", "--topic", topic, "-b", move.old.bootstrap)
     assert (lost.code, "it is closed" in lost.err) == (1, True)
     move.back.refused("is itself being filled from the target", "--topic", topic, "--once")
