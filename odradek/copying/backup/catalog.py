@@ -248,6 +248,7 @@ class CatalogWriter:
             for earlier, later in pairwise(described_runs(self._store, runs[:-1]))
             if earlier.is_whole and later.is_whole and earlier.selection is not None
             if (earlier.number + 1, earlier.selection) == (later.number, later.selection)
+            if later.topics <= earlier.topics  # 0.14.0 could take a further topic's files from any run
         }
         for entry in (each for each in runs if each.number not in unread):
             try:

@@ -272,3 +272,18 @@ def test_a_run_takes_no_file_that_the_whole_run_before_it_lacks():
         writer.commit(SavedRun(topics, "topics: {}"), RunEntry(writer.number, 0, "c", 0, 0, 0, selected=selected))
         writer.release()
     assert writer_of(store).latest(["a"]).topics == {}
+
+
+def test_a_run_of_0_14_keeps_the_files_that_it_took_from_another_selection():
+    """Its login could not see the topic in the run before."""
+    store = MemoryStore()
+    topics = read_run(store, back_up(store, source_of("a"))).topics
+    for saved in ({}, topics, {}):
+        writer = writer_of(store)
+        entry = RunEntry(writer.number, 0, "c", 0, 0, 0, selected=[])
+        writer.commit(SavedRun(saved, "topics: {}"), replace(entry, topics=len(saved)))
+        if writer.number == 4:
+            writer.keep_only(writer.catalog.runs[1:])
+        writer.release()
+    needed = {file.key(partition) for partition, file in SavedRun(topics).files()}
+    assert set(store.keys("records/")) == needed != set()
