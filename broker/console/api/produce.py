@@ -44,6 +44,10 @@ _PRODUCER_ID_MS = 1_000
 _SETTINGS = ProducerSettings(
     request_timeout_ms=TIMEOUT_MS, delivery_timeout_ms=TIMEOUT_MS, max_block_ms=_PRODUCER_ID_MS, fails_fast=True
 )
+_DOUBTS = {
+    Finding.PERHAPS_LIBRDKAFKA: "suggest librdkafka's hash, but do not prove it",
+    Finding.UNREAD: "could not be read to find their hash",
+}
 _NOT_REPEATED = (
     "The cluster gave out no producer id, so the record is not sent again: check the topic, and then start anew."
 )
@@ -150,11 +154,10 @@ def _keys(batch: batches.Batch) -> Iterator[bytes | None]:
 def _partition_of(key: bytes, finding: Finding, count: int) -> int:
     """A key's partition. If the topic's hash is in doubt and matters for this key, the user has to choose."""
     choices = {name: place(key, count) for name, place in PARTITIONERS.items()}
-    if finding is Finding.PERHAPS_LIBRDKAFKA and choices["java"] != choices["librdkafka"]:
+    if finding in _DOUBTS and choices["java"] != choices["librdkafka"]:
         raise cluster_refused(
-            "Not sent. The topic's recent keys suggest librdkafka's hash, but do not prove it. Enter partition "
-            f"{choices['librdkafka']} if its producers use confluent-kafka or kcat, or {choices['java']} if they hash "
-            "as the Java client does."
+            f"Not sent. The topic's recent keys {_DOUBTS[finding]}. Enter partition {choices['librdkafka']} if its "
+            f"producers use confluent-kafka or kcat, or {choices['java']} if they hash as the Java client does."
         )
     return choices[finding.partitioner]
 
