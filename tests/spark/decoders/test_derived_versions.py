@@ -189,7 +189,7 @@ def history(format_, rng):
             deployed.append(kind)
         except UnsupportedSchemaError as error:
             refusal = str(error)
-        assert refusal is None or (kind not in deployed and "field " in refusal and "alias()" in refusal), refusal
+        assert refusal is None or (kind not in deployed and "field " in refusal and "rename it" in refusal), refusal
         kind = rng.choice(deployed) if rng.random() < 0.25 else changed(rng, deployed[-1])
 
 
@@ -240,7 +240,7 @@ def test_a_protobuf_field_returns_with_its_number():
     ("format_", "first", "kind", "reason"),
     [
         (AVRO, derived(AVRO, x=CENTS), FINER, "1.0001 does not fit decimal(12,2); cast"),
-        (AVRO, avro({"type": "long", "logicalType": "timestamp-millis"}), INSTANT, "date_trunc"),
+        (AVRO, avro({"type": "long", "logicalType": "timestamp-millis"}), INSTANT, "truncate it to milliseconds"),
         (AVRO, avro("double"), pa.int64(), "not exact as a double"),
         (PROTOBUF, proto("sint32 x = 4; reserved 1 to 3;"), pa.int64(), "out of range for sint32"),
     ],
@@ -280,7 +280,7 @@ def test_protobuf_fields_keep_their_oneof_and_their_lack_of_null():
 )
 def test_another_meaning_is_refused_with_its_path(format_, before, after):
     subject = Subject(format_, derived(format_, items=pa.list_(pa.struct({"x": before}))))
-    with pytest.raises(UnsupportedSchemaError, match=r"field items\.x: it is .* in version 1, .* alias\(\)"):
+    with pytest.raises(UnsupportedSchemaError, match=r"field items\.x: it is .* in version 1, .* rename it"):
         subject.deploy(items=pa.list_(pa.struct({"x": after})))
 
 

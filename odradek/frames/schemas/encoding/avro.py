@@ -246,9 +246,7 @@ def _sized(write: Write) -> Write:
 def _in_unit(values: Values, logical: str) -> Int64s:
     micros = values.numbers()
     if logical.endswith("millis"):
-        values.exceed(
-            micros % 1000 != 0, logical, f"has more digits than {logical}; cut it with date_trunc('millisecond', ...)"
-        )
+        values.exceed(micros % 1000 != 0, logical, f"has more digits than {logical}; truncate it to milliseconds")
         return micros // 1000
     if logical.endswith("nanos"):
         values.refuse((micros > 2**63 // 1000) | (micros < -(2**63 // 1000)), f"is out of range for {logical}")

@@ -187,7 +187,7 @@ def check_column(schema: Schema, column: pa.DataType, message: str | None) -> No
     if schema.kind != JSON and (narrow := _narrow_fields(write, column)):
         logger.warning(
             "schema %s is narrower than the column: %s. A value that does not fit cannot be written. If such values "
-            "can occur, use a new field, convert them with cast() or date_trunc(), or upgrade the readers and register "
+            "can occur, use a new field, cast or truncate them, or upgrade the readers and register "
             "a wider type with schema= and register=True. Never change a field's scale or time unit",
             schema.id,
             ", ".join(f"field {path!r} is {name}" if path else f"it is {name}" for path, name in narrow.items()),

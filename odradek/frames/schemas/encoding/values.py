@@ -127,7 +127,7 @@ def present(write: Write, *, is_required: bool) -> Write:
     return write_present
 
 
-def mismatch(kind: pa.DataType, wanted: str, remedy: str = "convert it with cast(), or drop it") -> ValueError:
+def mismatch(kind: pa.DataType, wanted: str, remedy: str = "convert it, or drop it") -> ValueError:
     return ValueError(f"the type {_sql_name(kind):.200} cannot be written as {wanted}; {remedy}")
 
 

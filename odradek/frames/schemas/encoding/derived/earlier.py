@@ -73,7 +73,7 @@ def agreed(earlier: Sequence[Earlier[T]], what: str) -> T:
         if each.part != newest.part:
             raise ValueError(
                 f"its {what} is {each.part} in {each} and {newest.part} in {newest}, so the readers of one would get "
-                f"another value; rename it with alias(), delete the versions that nobody reads with, {_OWN_SCHEMA}"
+                f"another value; rename it, delete the versions that nobody reads with, {_OWN_SCHEMA}"
             )
     return newest.part
 
@@ -81,5 +81,5 @@ def agreed(earlier: Sequence[Earlier[T]], what: str) -> T:
 def misread(own: str, version: Earlier[Any], theirs: str) -> ValueError:
     return ValueError(
         f"it is {own} in the column and {theirs} in {version}, so readers would get another value; cast it to the "
-        "earlier type, rename it with alias(), or pass a schema of your own with schema="
+        "earlier type, rename it, or pass a schema of your own with schema="
     )

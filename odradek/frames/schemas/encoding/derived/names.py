@@ -32,7 +32,7 @@ SCALARS: dict[pa.DataType, tuple[Any, str | None, dict[str, str]]] = {
 
 def identifier(name: str) -> str:
     if not _IDENTIFIER.fullmatch(name):
-        raise ValueError("the format allows only letters, digits and _ in a name; rename it with alias()")
+        raise ValueError("the format allows only letters, digits and _ in a name; rename it")
     return name
 
 

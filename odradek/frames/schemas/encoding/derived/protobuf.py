@@ -196,7 +196,7 @@ def _conformed(message: _Message, earlier: Descriptors, may_widen: bool) -> _Mes
 def _conformed_field(field: _Field, every: Descriptors, may_widen: bool) -> _Field:
     earlier = latest(every) or binding(every)
     if (newest := earlier[0]).part.name != field.name:
-        raise ValueError(f"its number {field.number} belongs to {newest.part.name} in {newest}; rename it with alias()")
+        raise ValueError(f"its number {field.number} belongs to {newest.part.name} in {newest}; rename it")
     for each in earlier:
         if _form(each.part) != field.form:
             raise misread(field.form, each, _form(each.part))
