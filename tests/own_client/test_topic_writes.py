@@ -4,8 +4,9 @@ import asyncio
 import io
 import json
 import signal
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from decimal import Decimal
+from uuid import UUID
 
 import duckdb
 import pandas as pd
@@ -18,6 +19,7 @@ from confluent_kafka.schema_registry.avro import AvroDeserializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
 from odradek import Cluster, ClusterError, read_topic, write_topic
+from odradek.client import key_placement
 from odradek.client.key_placement import PARTITIONERS
 from odradek.errors import RowValueError, TopicWarning
 from odradek.frames.records import spread
@@ -80,11 +82,23 @@ def test_the_records_are_json_with_keys_as_text(cluster, topic):
     assert record.timestamp == datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC).timestamp() * 1000
 
 
+def test_times_of_pandas_that_lose_nothing_are_written(cluster, topic):
+    times = pd.Series(pd.to_datetime(["2026-10-25 00:30:00.000001", None], utc=True)).dt.as_unit("ns")
+    frame = pd.DataFrame(
+        {"at": times, "day": times.dt.date, "own": times.dt.tz_convert("Europe/Berlin").astype(object)}
+    )
+    assert write_topic(frame, topic, cluster, timestamp="at") == 2
+    text = "2026-10-25T00:30:00.000001Z"
+    expected = [{"at": text, "day": "2026-10-25", "own": text}, dict.fromkeys(frame)]
+    assert [json.loads(value) for _, value in stored(cluster, topic)] == expected
+
+
 def test_only_a_named_index_of_pandas_is_written(cluster, topic):
     frame = pd.DataFrame({"n": [1, 2, 3]})
     for each in (frame[frame.n != 2].iloc[[1]], frame[:1].rename_axis("row"), frame[1:2].set_index([["a"], "n"])):
         write_topic(each, topic, cluster)
     assert [json.loads(value) for _, value in stored(cluster, topic)] == [{"n": 1, "row": 0}, {"n": 2}, {"n": 3}]
+    assert write_topic(frame.set_index("n", drop=False), topic, cluster) == 3
 
 
 @pytest.mark.parametrize(
@@ -93,6 +107,7 @@ def test_only_a_named_index_of_pandas_is_written(cluster, topic):
         (pa.array([0, 1], pa.timestamp("ns")), "field n: 1970-01-01 00:00:00.000000001 has more digits"),
         (pa.array([0, 2**62], pa.timestamp("s")), "is out of range"),
         (pa.array([[], [0, 1]], pa.large_list(pa.timestamp("ns", "UTC"))), "has more digits"),
+        (pa.array([0, 86_400], pa.time32("s")), "is no time from 00:00"),
         (pa.array([0.5, float("nan")]), "nan is not a JSON number"),
     ],
 )
@@ -108,6 +123,13 @@ def test_a_value_that_would_change_names_its_row(cluster, topic, single_batches,
         (pl.DataFrame({"n": [1]}).lazy(), {}, "expected a data frame"),
         (pd.DataFrame({"n": pd.to_timedelta([1])}), {}, "field n: the type duration"),
         (pd.DataFrame({"n": pd.period_range("2026", periods=1)}), {}, "field n: the type extension"),
+        (pd.DataFrame({"n": [date(2026, 1, 1), datetime(2026, 1, 1, 5)]}), {}, "row 1: field n: .* would become"),
+        (pd.DataFrame({"n": [datetime(2026, 1, 1, tzinfo=UTC), datetime(2026, 1, 1)]}), {}, "row 1: field n: "),
+        (pd.DataFrame({"n": [pd.Timestamp(1)]}, dtype=object), {}, "row 0: field n: .*000000001"),
+        (pd.DataFrame({"n": [b"a", "b"]}), {}, "row 1: field n: 'b' would become b'b'"),
+        (pd.DataFrame({"n": [7, 7]}).groupby("n").agg({"n": "count"}), {}, "both named 'n'"),
+        (pl.DataFrame({"n": [UUID(int=1)]}), {}, "field n: the type Object"),
+        (duckdb.sql("select timetz '12:00:00+02' n"), {}, "field n: the type TIME WITH TIME ZONE"),
         (pd.DataFrame({"n": [1, None]}), {"key": "n"}, "has floats"),
         (pd.DataFrame({"n": [1]}), {"key": "id"}, "no single column 'id'; the columns are n"),
         (pd.DataFrame({"n": [1], "value": ["a"]}), {"values": "text"}, "so drop n"),
@@ -171,6 +193,20 @@ def test_keys_follow_confluent_kafka(cluster, topic, caplog):
     write_topic(pa.table({"id": range(30)}), topic, cluster, key="id")
     assert len({(each.key, each.partition) for each in cluster.consume(topic)}) == 30
     assert "follow librdkafka's hash" in caplog.text
+
+
+def test_keys_that_cannot_be_read_at_once_are_awaited_or_warned_of(cluster, topic, monkeypatch):
+    frame = pa.table({"id": range(30)})
+    write_topic(frame, topic, cluster, key="id", partitioner="librdkafka")
+    with cluster.inject("ListOffsets", topic=topic, error="NOT_LEADER_OR_FOLLOWER"):
+        write_topic(frame, topic, cluster, key="id")
+    assert len({(each.key, each.partition) for each in cluster.consume(topic)}) == 30
+    monkeypatch.setattr(key_placement, "_TIMEOUT_MS", 300)
+    failing = cluster.inject("Fetch", topic=topic, error="NOT_LEADER_OR_FOLLOWER", times=None)
+    with failing, pytest.raises(TopicWarning, match="could not be read"):
+        write_topic(frame, topic, cluster, key="id")
+    with cluster.inject("Fetch", topic=topic, error="TOPIC_AUTHORIZATION_FAILED"):
+        assert write_topic(frame, topic, cluster, key="id") == 30
 
 
 def test_ctrl_c_says_what_is_stored(cluster, topic, single_batches):

@@ -81,6 +81,9 @@ def plain(values: Values) -> pa.Array:
         return assembled(target, valid_of(array), children=fields)
     if pa.types.is_map(kind) or isinstance(kind, _LISTS):
         return _plain_items(values, target)
+    if pa.types.is_time(kind):  # DuckDB and PostgreSQL have 24:00:00, for which Arrow's text is a notice
+        is_beyond = pc.starts_with(array.cast(target), "<").fill_null(False)
+        values.refuse(is_beyond.to_numpy(zero_copy_only=False), "is no time from 00:00 to before 24:00")
     try:
         return array.cast(target)
     except pa.ArrowInvalid:

@@ -90,8 +90,11 @@ class RowEncoder:
             column(ERROR).refuse(valid_of(batch.column(ERROR)), "says that the value could not be read; drop the row")
         whole = pa.StructArray.from_arrays(fields.columns, fields=list(fields.schema), mask=is_tombstone)
         value = v.Values(pc.struct_field(whole, "value") if self._is_raw else whole, rows, faults)
+        keys = pa.nulls(len(rows), pa.binary()) if self._key is None else self._encoded("key", column(self._key))
+        if is_tombstone is not None and KEY in names:  # a tombstone that was read has no fields to take a key from
+            keys = pc.if_else(pc.and_(is_tombstone, keys.is_null()), plain(column(KEY)).cast(pa.binary()), keys)
         return pa.record_batch({
-            "key": pa.nulls(len(rows), pa.binary()) if self._key is None else self._encoded("key", column(self._key)),
+            "key": keys,
             "value": self._encoded("value", value),
             "headers": self._headers(column(HEADERS)) if HEADERS in names else pa.nulls(len(rows), HEADERS_TYPE),
             "timestamp": _milliseconds(column(self._timestamp)) if self._timestamp else pa.nulls(len(rows), pa.int64()),

@@ -12,21 +12,26 @@ import pyarrow as pa
 _BYTES = 8 * 1024 * 1024
 _LEAST_ROWS = 256
 _UNNAMED_INDEX = re.compile(r"__index_level_\d+__")
+_GARBLED = re.compile(r"(Object|UHUGEINT|BIT|TIME WITH TIME ZONE)(\[\d*\])*")
+"""The types that Polars and DuckDB export as other values: an object as its address, and a time without its zone."""
 
 
 def sliced(frame: Any) -> tuple[pa.RecordBatchReader, int | None]:
     """The rows in batches of about 8 MiB at most, and their number if it is known without running a query.
 
-    Of pandas' index, only the named levels are columns. Raises TypeError for an object that is no frame.
+    Of pandas' index, only the named levels are columns. Raises TypeError for an object that is no frame, and
+    ValueError for one whose values Arrow would change.
     """
     if (pandas := sys.modules.get("pandas")) is not None and isinstance(frame, pandas.DataFrame):
-        # Its own stream would leave out a named RangeIndex.
-        frame = pa.Table.from_pandas(frame, preserve_index=any(each is not None for each in frame.index.names))
+        frame = _of_pandas(frame)
     if not hasattr(frame, "__arrow_c_stream__"):
         raise TypeError(
             "expected a data frame of pandas, Polars, DuckDB or pyarrow, or another object with __arrow_c_stream__, "
             f"not {type(frame).__name__}"
         )
+    for name, kind in zip(getattr(frame, "columns", ()), getattr(frame, "dtypes", ()), strict=False):
+        if _GARBLED.fullmatch(str(kind)):
+            raise ValueError(f"field {name}: the type {kind} cannot be written; convert it to text, or drop it")
     try:
         reader = frame if isinstance(frame, pa.RecordBatchReader) else pa.RecordBatchReader.from_stream(frame)
     except pa.ArrowInvalid as error:
@@ -41,3 +46,28 @@ def sliced(frame: Any) -> tuple[pa.RecordBatchReader, int | None]:
     total = getattr(frame, "num_rows" if isinstance(frame, pa.Table) else "height", None)
     schema = pa.schema(map(reader.schema.field, kept))
     return pa.RecordBatchReader.from_batches(schema, slices()), total if isinstance(total, int) else None
+
+
+def _of_pandas(frame: Any) -> pa.Table:
+    for name in {*frame.index.names} & {*frame.columns} - {None}:  # Arrow takes such a level for an unnamed one
+        if not frame.index.get_level_values(name).equals(sys.modules["pandas"].Index(frame[name])):
+            raise ValueError(f"the index and a column are both named {name!r}, and differ; rename one")
+    # The frame's own stream would leave out a named RangeIndex.
+    table = pa.Table.from_pandas(frame, preserve_index=any(each is not None for each in frame.index.names))
+    for (name, given), column in zip(frame.items(), table.columns, strict=False):
+        # Arrow gives all objects of a column one type, even if that cuts a time or turns text into bytes.
+        if given.dtype == "object" and (pa.types.is_temporal(column.type) or column.type == pa.binary()):
+            for row, (before, after) in enumerate(zip(given, column.to_pylist(), strict=True)):
+                if after is not None and not _is_same(before, after):
+                    raise ValueError(
+                        f"row {row}: field {name}: {before!r:.80} would become {after!r:.80}; convert the column"
+                    )
+    return table
+
+
+def _is_same(before: Any, after: Any) -> bool:
+    try:
+        # For ==, a time in a repeated hour equals none of another zone.
+        return bool(before == after or before <= after <= before)
+    except TypeError:
+        return False
