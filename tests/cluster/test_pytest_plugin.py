@@ -249,10 +249,13 @@ def test_nothing():
 
 
 def test_options_and_what_is_wrong_with_a_marker(project: Path) -> None:
-    (project / "pytest.ini").write_text("[pytest]\nkafka_log_level = ERROR\nkafka_data_dir = kept\n")
+    settings = "kafka_log_level = ERROR\nkafka_data_dir = kept\nkafka_partitioner = librdkafka"
+    (project / "pytest.ini").write_text(f"[pytest]\n{settings}\n")
     quiet = """
 def test_quiet(kafka):
     assert kafka.logs(0) == ""
+    kafka.create_topic("t", 7)
+    assert [kafka.produce("t", "v", key=key)[0].partition for key in "abc"] == [4, 4, 0]
 """
     assert "1 passed" in run_pytest(project, quiet)
     assert (project / "kept" / "kafka" / "broker-0" / "data" / "meta.properties").exists()

@@ -1,18 +1,23 @@
 """``odradek produce`` reads CSV and Parquet, and ``consume`` writes them."""
 
+import contextlib
 import csv
 import json
 from datetime import datetime
 from decimal import Decimal
 
 import duckdb
+import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
+from confluent_kafka import Consumer
 
 from odradek.cli.records.files import export
+from odradek.client.java_hash import partition_of_key
 from tests.contract.test_produce_command import produce, produce_json, stored
 from tests.support import commands, wire
+from tests.support.polling import eventually
 
 
 def pairs(cluster, topic):
@@ -54,6 +59,32 @@ def test_the_key_from_a_field_of_json(cluster):
     assert [key for key, _ in pairs(cluster, topic)] == [b"1.50", b"x", b"7"]
 
 
+def test_a_key_from_a_field_leaves_the_partition_of_its_line(cluster):
+    topic = cluster.create_topic(partitions=3)
+    lines = [{"key": str(n), "value": {"a": "k"}, "partition": n, "partition_count": 3} for n in range(3)]
+    assert produce_json(cluster, topic, lines, "--key-field", "a").code == 0
+    assert len(stored(cluster, topic, 3)[partition_of_key(b"k", 3)]) == 3
+
+
+@pytest.mark.parametrize("name", ["a.csv", "a.parquet"])
+@pytest.mark.parametrize("column", ["_kafka_key", "id"])
+def test_a_tombstone_keeps_its_key_with_a_key_field(cluster, tmp_path, name, column):
+    source, target, path = cluster.create_topic(), cluster.create_topic(), tmp_path / name
+    assert produce_json(cluster, source, [{"key": "k", "value": '{"id":"k"}'}, {"key": "k", "value": None}]).code == 0
+    assert to_file(cluster, source, path).code == 0
+    assert produce(cluster, target, "-f", str(path), "--key-field", column).code == 0
+    assert pairs(cluster, target) == [(b"k", b'{"id":"k"}'), (b"k", None)]
+
+
+def test_an_index_that_a_parquet_file_lacks_is_not_dropped(cluster, tmp_path):
+    topic, path, frame = cluster.create_topic(), tmp_path / "a.parquet", pd.DataFrame({"n": [5]}).rename_axis("id")
+    frame.to_parquet(path)
+    assert "no column for pandas' index 'id'" in produce(cluster, topic, "-f", str(path)).err
+    frame.to_parquet(path, index=True)
+    assert produce(cluster, topic, "-f", str(path)).code == 0
+    assert pairs(cluster, topic) == [(None, b'{"n":5,"id":0}')]
+
+
 def test_a_parquet_file_is_checked_to_its_end(cluster, tmp_path):
     topic, path = cluster.create_topic(), tmp_path / "a.parquet"
     pq.write_table(pa.table({"n": [0.5] * 20_000 + [float("nan")]}), path)
@@ -91,6 +122,20 @@ def test_a_schema_gives_the_types_in_both_directions(cluster, tmp_path):
     assert pairs(cluster, topic)[2:] == pairs(cluster, topic)[:2]
 
 
+def test_the_decimals_of_a_schema_follow_the_decimal_mark(cluster, tmp_path):
+    def sent(*cells):
+        options = ("--input", "csv", "--decimal-mark", "comma", "--value-schema", "topic", *registry)
+        return produce(cluster, topic, *options, stdin="".join(f"{each};\n" for each in ("price", *cells)).encode())
+
+    topic, path, registry = cluster.create_topic(), tmp_path / "a.parquet", ("--schema-registry", str(tmp_path))
+    price = {"name": "price", "type": {"type": "bytes", "logicalType": "decimal", "precision": 20, "scale": 2}}
+    (tmp_path / "1.avsc").write_text(json.dumps({"type": "record", "name": "R", "fields": [price]}))
+    (tmp_path / "subjects.json").write_text(json.dumps({f"{topic}-value": [1]}))
+    assert "separators of thousands" in sent("1.000").err
+    assert (sent("19,90", "12345678901234,56").code, to_file(cluster, topic, path, *registry).code) == (0, 0)
+    assert pq.read_table(path)["price"].to_pylist() == [Decimal("19.90"), Decimal("12345678901234.56")]
+
+
 def test_a_late_field_gets_its_column_and_the_selection_applies(cluster, tmp_path):
     topic, path = (
         filled(cluster, *[{"n": 1, "pad": "x" * 2000}] * 1000, {"n": 2.5, "late": True}),
@@ -118,6 +163,29 @@ def test_a_group_commits_only_a_whole_file_and_overwrites_none(cluster, tmp_path
     assert "exists" in to_file(cluster, topic, path, *group).err
     assert pq.read_table(path)["n"].to_pylist() == [1]
     assert to_file(cluster, topic, tmp_path / "b.csv", *group).out.startswith("Wrote 0 records")
+
+
+def test_a_rebalance_writes_and_commits_nothing(cluster, tmp_path, monkeypatch):
+    def member(*arguments):
+        members.append(classic(*arguments))
+        return members[0]
+
+    def add_and_rebalance(spool, fetched):
+        add(spool, fetched)
+        if spool.count == 2:
+            other.subscribe([topic])
+            eventually(lambda: members[0].must_rejoin)
+
+    topic, group, path = cluster.create_topic(partitions=2), wire.fresh_name(), tmp_path / "a.parquet"
+    assert produce_json(cluster, topic, [{"value": {"n": n}, "partition": n} for n in range(2)]).code == 0
+    members, classic, add = [], export.MEMBERS["classic"], export.Spool.add
+    other = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group, "enable.auto.commit": False})
+    with monkeypatch.context() as patch, contextlib.closing(other):
+        patch.setitem(export.MEMBERS, "classic", member)
+        patch.setattr(export.Spool, "add", add_and_rebalance)
+        done = to_file(cluster, topic, path, "-g", group)
+    assert (done.code, "after a rebalance" in done.err, list(tmp_path.iterdir())) == (1, True, []), done
+    assert to_file(cluster, topic, path, "-g", group).out.startswith("Wrote 2 records")
 
 
 def test_text_stays_text_in_a_spreadsheet(cluster, tmp_path):

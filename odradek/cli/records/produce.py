@@ -128,8 +128,8 @@ def command(
     """Send each line of standard input or of files, or each row of CSV or Parquet, to TOPIC as a record.
 
     A record goes to --partition, else to the partition in its JSON line, else to the one of its key. A line's
-    partition does not count if its partition_count differs from the topic's. Records without a key go to a different
-    partition with each batch. With --acks all, a retry stores no record twice.
+    partition does not count with --key-field, or if its partition_count differs from the topic's. Records without a
+    key go to a different partition with each batch. With --acks all, a retry stores no record twice.
 
     The lines before a bad line or a signal are still sent. After any failure, the message says how many records were
     stored and at which line the command stopped. CSV and Parquet are checked to their end before anything is sent.
@@ -155,10 +155,11 @@ def command(
     if options["key_field"] is not None:
         parse = with_key_field(options["key_field"], parse, parser(None, None) if encode_value else None, encode_key)
     layout = _json_layout(input_format, encode_value if key_separator is None else None)
-    is_table, is_placed = input_format in _TABLES, partition is None and not ignore_partition
+    is_table = input_format in _TABLES
+    is_placed = partition is None and not ignore_partition and options["key_field"] is None
     intake = Intake(_already_parsed if is_table else parse, _key(key, encode_key), own_headers, is_placed)
     feed = _Feed(intake, stamp, linger_ms, layout, "row" if input_format == "parquet" else "line")
-    checked = checked_tables(input_format, files, options, parse, (encode_key, encode_value))
+    checked = checked_tables(input_format, files, options, encode_key, encode_value)
     sender = None
     try:
         with checked if is_table else contextlib.nullcontext(None) as tables, cluster(bootstrap_server) as client:

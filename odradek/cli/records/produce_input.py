@@ -170,12 +170,12 @@ def _without_mark(line: bytes, mark: bytes, encoding: str | None) -> bytes:
     return line
 
 
-def encoded(text: bytes, encode: Encode | None, name: str) -> bytes:
+def encoded(text: bytes, encode: Encode | None, name: str, parse_float: Callable[[str], float] = parse_number) -> bytes:
     """The text itself, or with a schema the JSON value in it. Raises `BadLine`."""
     if encode is None:
         return text
     try:
-        value = load_json(text, parse_number)
+        value = load_json(text, parse_float)
     except LimitError as error:
         raise BadLine(f"has a {name} that cannot be read: {error}") from None
     except ValueError as error:

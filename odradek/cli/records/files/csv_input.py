@@ -1,4 +1,4 @@
-"""Reads CSV files as people save them, and turns each row into the text of a JSON object.
+"""Reads CSV files as people save them, and turns each row into a record.
 
 Cells are read as text. A column has numbers only if every cell is one that JSON's readers take unchanged, and a number
 keeps its digits. Whatever could be read in two ways is refused, with the option that settles it.
@@ -17,9 +17,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import BinaryIO
 
-from odradek.cli.records.produce_input import MAX_LINE_BYTES
+from odradek.cli.records.produce_input import MAX_LINE_BYTES, BadLine, Encode, Parsed, encoded
 from odradek.frames.record_columns import ALL, KEY, TOMBSTONE
-from odradek.network.inputs.json_text import RoundedFloat, parse_number
+from odradek.network.inputs.json_text import RoundedFloat, as_written, parse_number
 from odradek.network.inputs.text_files import marked_encoding
 from odradek.reporting.plurals import first_few
 
@@ -27,13 +27,18 @@ _DELIMITERS = ",;\t|"
 _SAMPLE_LINES = 100
 _NOT_TEXT = re.compile("[\0\udc80-\udcff]")
 _DECLARATION = re.compile(r'"?sep=(.)"?\s*')
-_JSON_NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?P<fraction>\.[0-9]+)?(?P<exponent>[eE][+-]?[0-9]+)?")
-_SEPARATED = re.compile(
-    r"-?(?:[0-9]+,[0-9]+|[1-9][0-9]{0,2}(?:(?:,[0-9]{3})+(?:\.[0-9]+)?"
-    r"|(?:[.' \xa0\u202f\u2019][0-9]{3})+[.,][0-9]{1,2}))"
+_LITERAL = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:e[+-]?[0-9]+)?|true|false")
+_KINDS = re.compile(
+    r"""(?P<integer> 0 | -?[1-9][0-9]{0,18})
+    | (?P<thousands> -?[1-9][0-9]{0,2}\.[0-9]{3})  # a fraction, unless the point separates thousands
+    | (?P<fraction> -?(?:0|[1-9][0-9]{0,19})\.[0-9]{1,40})
+    | (?P<boolean> true | false)
+    | (?P<separated> -?[0-9]+,[0-9]+  # a decimal comma, or separators of thousands
+        | -?[1-9][0-9]{0,2} (?: (?:,[0-9]{3})+(?:\.[0-9]+)? | (?:[.' \xa0\u202f\u2019][0-9]{3})+[.,][0-9]{1,2}))""",
+    re.VERBOSE,
 )
-"""A number with a decimal comma, or with separators of thousands."""
-_THOUSANDS = re.compile(r"-?[1-9][0-9]{0,2}\.[0-9]{3}")
+_EXACT_DIGITS = 15
+"""A double keeps any number of so many digits."""
 _BASE64 = re.compile(r'\{"base64": "((?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?)"\}')
 _SWAPPED_MARKS = str.maketrans(",.", ".,")
 _TITLE = "if a title is above the header, remove it or add --header-line"
@@ -50,7 +55,7 @@ class BadFile(Exception):
 
 @dataclass
 class CsvInput:
-    """Call `survey` for all files, and then `objects` for each, so that a column has one type in all of them.
+    """Call `survey` for all files, and then `records` for each, so that a column has one type in all of them.
 
     `is_text` has the columns whose type the user or a schema has chosen. The methods raise `BadFile`.
     """
@@ -60,17 +65,20 @@ class CsvInput:
     decimal_mark: str | None
     is_text: Mapping[str, bool]
     warn: Callable[[str], None]
+    key_column: str | None = None
+    encode_key: Encode | None = None
+    encode_value: Encode | None = None
     kinds: dict[str, Counter[str]] = field(default_factory=dict)
     """How many cells of each kind a column has had."""
 
-    def survey(self, file: BinaryIO, key_column: str | None = None) -> int:
+    def survey(self, file: BinaryIO) -> int:
         """Check a file to its end, count the kinds of its cells, and return the line of its last row."""
         first, names, delimiter, rows = self._table(file)
         columns = [(at, name, self.kinds.setdefault(name, Counter())) for at, name in enumerate(names)]
         columns = [each for each in columns if not self.is_text.get(each[1]) and each[1] not in ALL]
         examples: dict[tuple[str, str], tuple[int, str]] = {}
-        if key_column not in (None, *names):
-            raise BadFile(first, f"has no column {key_column!r} for --key-field; it has {first_few(names, 30)}")
+        if self.key_column not in (None, *names):
+            raise BadFile(first, f"has no column {self.key_column!r} for --key-field; it has {first_few(names, 30)}")
         last = first
         for last, cells in rows:
             for at, name, kinds in columns:
@@ -80,7 +88,7 @@ class CsvInput:
                     kinds[kind] += 1
         for (name, kind), (line, cell) in examples.items():
             kinds, found = self.kinds[name], f"has {cell[:40]!r} in column {name!r}"
-            if "text" not in kinds and (doubt := self._doubt(kind, name, delimiter)):
+            if ("text" not in kinds or name in self.is_text) and (doubt := self._doubt(kind, name, delimiter)):
                 raise BadFile(line, f"{found}, {doubt}, or add --text-column to keep it as text")
             is_stray = kind == "text" and 2 * kinds[kind] < kinds.total() and not cell.isdigit()
             if is_stray and name not in self.is_text:  # such as a row of totals or of units
@@ -92,51 +100,47 @@ class CsvInput:
             )
         return last
 
-    def objects(
-        self, file: BinaryIO, key_column: str | None = None
-    ) -> Iterator[tuple[int, bytes | None, bytes | None]]:
-        """Each row's line, its JSON, and its key. An empty cell is null.
+    def records(self, file: BinaryIO) -> Iterator[tuple[int, Parsed]]:
+        """Each row's line and record. An empty cell is null.
 
-        The columns that `consume` adds are left out of the JSON. They mark tombstones, and give the key if the
+        The columns that `consume` adds are left out of the value. They mark tombstones, and give the key if the
         `key_column` does not.
         """
         _, names, _, rows = self._table(file)
-        columns = [
-            (index, _quoted(name) + ":", self._literal if self._is_literal(name) else _quoted)
-            for index, name in enumerate(names)
-            if name not in ALL
-        ]
-        key, tombstone = (names.index(each) if each in names else None for each in (KEY, TOMBSTONE))
-        chosen = None if key_column is None else names.index(key_column)
-        as_key = self._literal if key_column is not None and self._is_literal(key_column) else str
+        writers = [self._literal if name not in ALL and self._is_literal(name) else _quoted for name in names]
+        columns = [(at, _quoted(name) + ":", writers[at]) for at, name in enumerate(names) if name not in ALL]
+        own, tombstone = (names.index(each) if each in names else None for each in (KEY, TOMBSTONE))
+        chosen = None if self.key_column is None or self.key_column == KEY else names.index(self.key_column)
         for line, cells in rows:
-            if chosen is not None and cells[chosen]:
-                own: bytes | None = as_key(cells[chosen]).encode()
-            else:
-                own = None if key is None else _key(cells[key])
-            members = ",".join([head + (write(cells[at]) if cells[at] else "null") for at, head, write in columns])
-            is_deleted = tombstone is not None and cells[tombstone].lower() == "true"
-            yield line, None if is_deleted else f"{{{members}}}".encode(), own
+            try:
+                if chosen is None or not cells[chosen]:
+                    key = None if own is None else _key(cells[own])
+                elif (text := writers[chosen](cells[chosen]))[0] == '"' and self.encode_key is None:
+                    key = cells[chosen].encode()
+                else:
+                    key = encoded(text.encode(), self.encode_key, "key", _number)
+                value = None
+                if tombstone is None or cells[tombstone].lower() != "true":
+                    members = [head + (write(cells[at]) if cells[at] else "null") for at, head, write in columns]
+                    value = encoded(f"{{{','.join(members)}}}".encode(), self.encode_value, "value", _number)
+            except BadLine as error:
+                raise BadFile(line, str(error)) from None
+            yield line, (key, value, (), None, None)
 
-    def _with_point(self, cell: str) -> str:
-        return cell.strip().translate(_SWAPPED_MARKS) if self.decimal_mark == "comma" else cell.strip()
+    def _normalized(self, cell: str) -> str:
+        """A number or a boolean as JSON spells it."""
+        text = cell.strip().lower()
+        return text.translate(_SWAPPED_MARKS) if self.decimal_mark == "comma" else text
 
     def _kind(self, cell: str) -> str:
-        text = self._with_point(cell)
-        if (number := _JSON_NUMBER.fullmatch(text)) is None:
-            return (
-                "boolean"
-                if text.lower() in ("true", "false")
-                else "separated"
-                if _SEPARATED.fullmatch(text)
-                else "text"
-            )
-        if number["exponent"] or text == "-0" or len(text) > 40:
+        if (found := _KINDS.fullmatch(text := self._normalized(cell))) is None:
             return "text"
-        if number["fraction"]:
-            is_rounded = isinstance(parse_number(text), RoundedFloat)
-            return "text" if is_rounded else "thousands" if _THOUSANDS.fullmatch(text) else "fraction"
-        return "integer" if abs(whole := int(text)) <= 2**53 else "long" if -(2**63) <= whole < 2**63 else "text"
+        kind = str(found.lastgroup)
+        if len(text) > _EXACT_DIGITS and kind == "integer" and abs(whole := int(text)) > 2**53:
+            return "long" if -(2**63) <= whole < 2**63 else "text"
+        if len(text) > _EXACT_DIGITS and kind == "fraction" and isinstance(parse_number(text), RoundedFloat):
+            return "text"
+        return kind
 
     def _doubt(self, kind: str, name: str, delimiter: str) -> str | None:
         """Why a column with this kind of cell may have other numbers than it seems."""
@@ -159,8 +163,7 @@ class CsvInput:
         return not self.is_text.get(name, not any(self.kinds[name].keys() <= each for each in allowed))
 
     def _literal(self, cell: str) -> str:
-        text = self._with_point(cell).lower()
-        return text if text in ("true", "false") or _JSON_NUMBER.fullmatch(text) else _quoted(cell)
+        return text if _LITERAL.fullmatch(text := self._normalized(cell)) else _quoted(cell)
 
     def _table(self, file: BinaryIO) -> tuple[int, list[str], str, Iterator[tuple[int, list[str]]]]:
         """The header's line, its names, the delimiter, and the rows with their lines. Empty columns are left out."""
@@ -169,8 +172,9 @@ class CsvInput:
         sample, delimiter = list(itertools.islice(lines, _SAMPLE_LINES)), self.delimiter
         if sample and (declared := _DECLARATION.fullmatch(sample[0])):  # Excel's convention
             sample[0], delimiter = "\n", delimiter or declared[1]
-        delimiter = delimiter or max(_DELIMITERS, key=lambda each: _fit(sample, each))
-        is_spaced = f"{delimiter} " in next(filter(str.strip, sample), "")
+        csv.field_size_limit(MAX_LINE_BYTES)
+        delimiter = delimiter or _delimiter(sample)
+        is_spaced = {each[0] for each in _split(sample, delimiter)[0][1:] if each} == {" "}  # as in "id, name"
         rows = _rows(itertools.chain(sample, lines), skipped, delimiter, is_spaced=is_spaced)
         first, header = next(rows, (skipped + 1, []))
         names = [each.strip() for each in header]
@@ -179,6 +183,11 @@ class CsvInput:
         if twice := [name for name, count in Counter(names).items() if name and count > 1]:
             raise BadFile(first, f"names the column {twice[0]!r} twice; rename one, or add a header if this is data")
         return first, list(filter(None, names)), delimiter, _named_cells(rows, first, names, delimiter)
+
+
+def _number(text: str) -> float:
+    """A fraction for a schema's encoder. A long one keeps its digits, since it may be meant for a decimal."""
+    return as_written(text) if len(text) > _EXACT_DIGITS else parse_number(text)
 
 
 def _key(cell: str) -> bytes | None:
@@ -211,7 +220,6 @@ def _lines(file: BinaryIO) -> Iterator[str]:
 
 def _rows(lines: Iterable[str], before: int, delimiter: str, *, is_spaced: bool) -> Iterator[tuple[int, list[str]]]:
     """The rows that are not empty, each with the line at which it begins."""
-    csv.field_size_limit(MAX_LINE_BYTES)
     reader, line = csv.reader(lines, delimiter=delimiter, skipinitialspace=is_spaced, strict=True), before + 1
     try:
         for cells in reader:
@@ -222,13 +230,24 @@ def _rows(lines: Iterable[str], before: int, delimiter: str, *, is_spaced: bool)
         raise BadFile(line, f'has a misplaced or unclosed quote ({error}); write a quote in a cell as ""') from None
 
 
+def _split(sample: list[str], delimiter: str) -> list[list[str]]:
+    return [cells for cells in csv.reader(sample, delimiter=delimiter) if any(map(str.strip, cells))] or [[""]]
+
+
+def _delimiter(sample: list[str]) -> str:
+    fits = {each: _fit(sample, each) for each in _DELIMITERS}
+    best, second, *_ = sorted(fits, key=fits.__getitem__, reverse=True)
+    if fits[best][0] == fits[second][0] > 0:  # as with "price, EUR" above decimal commas
+        raise BadFile(0, f"could have either {best!r} or {second!r} between its cells; add --delimiter")
+    return best
+
+
 def _fit(sample: list[str], delimiter: str) -> tuple[int, int]:
     """How many rows a delimiter splits as it does the header, and into how many cells.
 
     If it splits most rows but not the first, that is a title, and the delimiter at least leads to the right message.
     """
-    csv.field_size_limit(MAX_LINE_BYTES)
-    widths = [len(cells) for cells in csv.reader(sample, delimiter=delimiter) if any(map(str.strip, cells))] or [1]
+    widths = list(map(len, _split(sample, delimiter)))
     if widths[0] > 1:
         return widths.count(widths[0]), widths[0]
     return 0, len(widths) > 1 and widths.count(1) <= len(widths) // 2

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import itertools
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import BinaryIO
 
 import pyarrow as pa
@@ -17,47 +17,40 @@ from odradek.client.errors import CommandError
 from odradek.frames.record_columns import RAW_VALUES, TIMESTAMP
 from odradek.frames.schemas.decoding import make_decoder
 from odradek.frames.schemas.encoding.choice import check_column
+from odradek.frames.schemas.encoding.values import is_bytes, is_text
 from odradek.frames.writing.rows import BadRow, RowEncoder
 from odradek.frames.writing.slices import sliced
 from odradek.schemas.errors import SchemaError
-from odradek.schemas.registry.client import JSON, Schema
+from odradek.schemas.registry.client import Schema
 
 _BATCH_ROWS = 8192
 
 
 def parquet_records(
     file: BinaryIO, key_field: str | None, key: Encoder | None, value: Encoder | None
-) -> Callable[[], Iterator[tuple[int, Parsed]]]:
-    """Return the function that reads the file's rows as records, numbered from 1. It raises `BadFile`."""
-
-    def records() -> Iterator[tuple[int, Parsed]]:
-        try:
-            parquet = pq.ParquetFile(file, page_checksum_verification=True)
-            schema, batches = parquet.schema_arrow, parquet.iter_batches(_BATCH_ROWS)
-            reader, _ = sliced(pa.RecordBatchReader.from_batches(schema, batches))
-            is_raw = RAW_VALUES in (schema.metadata or {}) and value is None
-            encoder = RowEncoder(
-                reader.schema, key_field, TIMESTAMP if TIMESTAMP in schema.names else None, is_raw=is_raw
-            )
-            for part, given in (("key", key), ("value", value)):
-                if given is not None:
-                    encoder.use(part, functools.partial(_fitting, given), given.message)
-            rows = (
-                zip(*(each.to_pylist() for each in batch.columns), strict=True) for batch in encoder.encode_all(reader)
-            )
-            for number, (own, data, headers, timestamp) in enumerate(itertools.chain.from_iterable(rows), 1):
-                yield (
-                    number,
-                    (own, data, tuple((each["key"], each["value"]) for each in headers or ()), timestamp, None),
-                )
-        except BadRow as error:
-            raise BadFile(error.row + 1, f"cannot be sent: {error}") from None
-        except (pa.ArrowException, OSError) as error:
-            raise BadFile(0, f"cannot be read as Parquet: {error}") from None
-        except (SchemaError, ValueError) as error:
-            raise BadFile(0, f"cannot be sent: {error}") from None
-
-    return records
+) -> Iterator[tuple[int, Parsed]]:
+    """Read the file's rows as records, numbered from 1. Raises `BadFile`."""
+    try:
+        parquet = pq.ParquetFile(file, page_checksum_verification=True)
+        schema, batches = parquet.schema_arrow, parquet.iter_batches(_BATCH_ROWS)
+        for index in (schema.pandas_metadata or {}).get("index_columns", ()):
+            if isinstance(index, dict) and index["name"] is not None:  # a range, of which only the bounds are stored
+                raise BadFile(0, f"has no column for pandas' index {index['name']!r}; save it with index=True")
+        reader, _ = sliced(pa.RecordBatchReader.from_batches(schema, batches))
+        is_raw = RAW_VALUES in (schema.metadata or {}) and value is None
+        encoder = RowEncoder(reader.schema, key_field, TIMESTAMP if TIMESTAMP in schema.names else None, is_raw=is_raw)
+        for part, given in (("key", key if encoder.has_new_keys else None), ("value", value)):
+            if given is not None:
+                encoder.use(part, functools.partial(_fitting, given), given.message)
+        rows = (zip(*batch.to_pydict().values(), strict=True) for batch in encoder.encode_all(reader))
+        for number, (own, data, headers, timestamp) in enumerate(itertools.chain.from_iterable(rows), 1):
+            yield number, (own, data, tuple((each["key"], each["value"]) for each in headers or ()), timestamp, None)
+    except BadRow as error:
+        raise BadFile(error.row + 1, f"cannot be sent: {error}") from None
+    except (pa.ArrowException, OSError) as error:
+        raise BadFile(0, f"cannot be read as Parquet: {error}") from None
+    except (SchemaError, ValueError) as error:
+        raise BadFile(0, f"cannot be sent: {error}") from None
 
 
 def _fitting(encoder: Encoder, kind: pa.DataType) -> Schema:
@@ -71,5 +64,4 @@ def text_fields(encoder: Encoder) -> dict[str, bool]:
         kind = make_decoder("", encoder.schema, encoder.message).arrow_type
     except SchemaError as error:
         raise CommandError(str(error)) from None
-    texts = (pa.types.is_string, pa.types.is_binary, *[pa.types.is_decimal] * (encoder.schema.kind != JSON))
-    return {each.name: any(test(each.type) for test in texts) for each in (kind if pa.types.is_struct(kind) else ())}
+    return {each.name: is_text(each.type) or is_bytes(each.type) for each in (kind if pa.types.is_struct(kind) else ())}

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import itertools
 import os
 import shutil
 import sys
 import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any, BinaryIO, NamedTuple
 
@@ -17,8 +17,7 @@ import click
 from odradek.cli.connection.client import F
 from odradek.cli.records.files import require_arrow
 from odradek.cli.records.files.csv_input import BadFile, CsvInput
-from odradek.cli.records.files.key_field import Parse
-from odradek.cli.records.produce_input import BadLine, Parsed
+from odradek.cli.records.produce_input import Parsed
 from odradek.cli.records.schema_options import Encoder
 from odradek.cli.terminal.output import warn
 from odradek.client.errors import CommandError
@@ -32,16 +31,14 @@ _OPTIONS = (
     click.option("--text-column", multiple=True, metavar="NAME", help="Keep this CSV column as text. Repeatable."),
 )
 
-Records = Iterator[tuple[int, Parsed]]
-"""Each with the number of its line or row in the file, from 1."""
-
 
 class Table(NamedTuple):
     """A file that has been checked to its end."""
 
     name: str
     size: int
-    records: Callable[[], Records]
+    records: Callable[[], Iterator[tuple[int, Parsed]]]
+    """Each with the number of its line or row in the file, from 1."""
     last: int
     """The number of its last record."""
 
@@ -55,36 +52,33 @@ def csv_options(command: F) -> F:
 
 @contextlib.contextmanager
 def checked_tables(
-    kind: str, paths: Sequence[Path], options: Mapping[str, Any], parse: Parse, encoders: Sequence[Encoder | None]
+    kind: str, paths: Sequence[Path], options: Mapping[str, Any], key: Encoder | None, value: Encoder | None
 ) -> Iterator[list[Table]]:
-    """Open the files, or else standard input, and check every row. Raises CommandError.
-
-    `parse` encodes a CSV row's JSON. `encoders` are those of the key and the value.
-    """
+    """Open the files, or else standard input, and check every row. Raises CommandError."""
     inputs: Sequence[Path | None] = paths or (None,)
     with contextlib.ExitStack() as stack:
-        files, tables, name, key_field = [], [], "", options["key_field"]
+        files, tables, name = [], [], ""
         try:
             for path in inputs:
                 name = "standard input" if path is None else str(path)
                 files.append((name, _seekable(stack, path)))
-            lasts: list[int | None] = []
+            lasts = [0] * len(files)
             if kind == "csv":
-                reader, has_schema = _csv_input(options, encoders[1]), any(encoders)
-                for name, file in files:  # noqa: B007 (a failure names it)
-                    last = reader.survey(file, key_field)
-                    lasts.append(None if has_schema else last)
+                reader = _csv_input(options, key, value)
+                for index, (name, file) in enumerate(files):  # noqa: B007 (a failure names it)
+                    lasts[index] = reader.survey(file)
                 if unknown := set(options["text_column"]) - reader.kinds.keys():
                     raise CommandError(f"there is no column {min(unknown)!r} among {first_few(reader.kinds, 30)}", 2)
-                sources = [_csv_records(reader, file, key_field, parse if has_schema else None) for _, file in files]
+                read = reader.records
             else:
                 require_arrow("Reading Parquet")
                 from odradek.cli.records.files.parquet_input import parquet_records
 
-                sources = [parquet_records(file, key_field, *encoders) for _, file in files]
-            for (name, file), records, known in itertools.zip_longest(files, sources, lasts):
-                last = known or max((number for number, _ in records()), default=0)  # which encodes every row
-                tables.append(Table(name, file.seek(0, os.SEEK_END), records, last))
+                read = partial(parquet_records, key_field=options["key_field"], key=key, value=value)
+            for (name, file), surveyed in zip(files, lasts, strict=True):
+                is_checked = surveyed and not (key or value)  # only encoding can fail after a survey
+                last = surveyed if is_checked else max((number for number, _ in read(file)), default=0)
+                tables.append(Table(name, file.seek(0, os.SEEK_END), partial(read, file), last))
         except BadFile as error:
             place = f"{'line' if kind == 'csv' else 'row'} {error.line} of {name}" if error.line else name
             raise CommandError(f"{place} {error}; nothing was sent") from None
@@ -103,31 +97,17 @@ def _seekable(stack: contextlib.ExitStack, path: Path | None) -> BinaryIO:
     return copy
 
 
-def _csv_input(options: Mapping[str, Any], encoder: Encoder | None) -> CsvInput:
+def _csv_input(options: Mapping[str, Any], key: Encoder | None, value: Encoder | None) -> CsvInput:
     delimiter = "\t" if options["delimiter"] == "\\t" else options["delimiter"]
     if delimiter is not None and (len(delimiter) != 1 or delimiter in '"\r\n'):
         raise CommandError("--delimiter must be one character other than a quote or a line end", exit_code=2)
     texts: dict[str, bool] = {}
-    if encoder is not None:
+    if value is not None:
         require_arrow("Reading CSV with a schema")
         from odradek.cli.records.files.parquet_input import text_fields
 
-        texts = text_fields(encoder)
+        texts = text_fields(value)
     texts |= dict.fromkeys(options["text_column"], True)
-    return CsvInput(delimiter, options["header_line"], options["decimal_mark"], texts, warn)
-
-
-def _csv_records(
-    reader: CsvInput, file: BinaryIO, key_field: str | None, encode: Parse | None
-) -> Callable[[], Records]:
-    def records() -> Records:
-        for line, value, key in reader.objects(file, key_field):
-            try:
-                encoded = None if encode is None or value is None else encode(value)
-            except BadLine as error:
-                raise BadFile(line, str(error)) from None
-            if encoded is not None:
-                key, value = key if encoded[0] is None else encoded[0], encoded[1]
-            yield line, (key, value, (), None, None)
-
-    return records
+    return CsvInput(
+        delimiter, options["header_line"], options["decimal_mark"], texts, warn, options["key_field"], key, value
+    )

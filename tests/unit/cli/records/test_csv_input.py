@@ -16,7 +16,7 @@ def read(*contents, delimiter=None, header_line=None, decimal_mark=None, is_text
     files = [io.BytesIO(each.encode() if isinstance(each, str) else each) for each in contents]
     for file in files:
         reader.survey(file)
-    return [text.decode() for file in files for _, text, _ in reader.objects(file)]
+    return [text.decode() for file in files for _, (_, text, *_) in reader.records(file)]
 
 
 @pytest.mark.parametrize(
@@ -56,6 +56,7 @@ def test_the_same_records(content, options):
         (CLEAN.encode("cp1252"), 2, "not valid UTF-8"),
         (CLEAN.encode("utf-16-le"), 1, "UTF-16"),
         ("", 1, "header"),
+        ("name;price, EUR\npear;19,90\n", 0, "either ',' or ';'"),
     ],
 )
 def test_the_cause_is_named(content, line, cause):
@@ -77,6 +78,15 @@ def test_a_row_of_totals_is_pointed_out():
     said = []
     assert read("id,n\n1,5\n2,6\nTotal,11\n", warn=said.append)[0] == '{"id":"1","n":5}'
     assert said == ["line 4 has 'Total' in column 'id', so all cells of that column are sent as text"]
+
+
+def test_a_delimiter_within_a_name_takes_no_spaces_from_cells():
+    assert read('"name, first",code\nx,  7a\n') == ['{"name, first":"x","code":"  7a"}']
+
+
+def test_the_numbers_of_a_schema_are_doubted_even_beside_text():
+    with pytest.raises(BadFile, match="separators of thousands"):
+        read("a\n007\n1.000\n", decimal_mark="comma", is_text={"a": False})
 
 
 def test_chosen_types():
