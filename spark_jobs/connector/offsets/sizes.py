@@ -147,19 +147,21 @@ class ByteLimit:
     def _measured(self, logs: Mapping[Range, _Log], stops: Mapping[Range, int], most: int | None) -> dict[Range, int]:
         """Fetch until the sizes of a full batch are known. A task will report why a partition cannot be read."""
         readable = dict(logs)
-        self._sample(readable, [each for each, log in logs.items() if log.known == each.start], _SMALL_FETCH_BYTES)
-        share = max(self._least_share, self._limit // len(logs))
-        fetch_bytes = max(min(share, _LARGE_FETCH_BYTES // self._windows**2), _SMALL_FETCH_BYTES)
+        self._sample(readable, [each for each, log in logs.items() if log.known == each.start], share=0)
         while True:
             ends = self._in_turns(logs, stops) if self._least_share else self._in_step(logs, most)
             # A batch that ends at `known` may do so only because the next records are assumed to be large.
             wanted = [each for each, log in readable.items() if log.known <= min(ends[each], stops[each] - 1)]
-            if not wanted:
+            if not (shares := {each: logs[each].size(each.start, ends[each]) for each in wanted}):
                 return ends
-            self._sample(readable, wanted, fetch_bytes)
+            while wanted:  # with many partitions, a division takes far longer than a fetch
+                self._sample(readable, wanted, max(self._least_share, self._limit // len(wanted)))
+                wanted = [each for each in wanted if each in readable and logs[each].known < stops[each]]
+                wanted = [each for each in wanted if logs[each].size(each.start, logs[each].known) < shares[each]]
 
-    def _sample(self, readable: dict[Range, _Log], wanted: Sequence[Range], fetch_bytes: int) -> None:
+    def _sample(self, readable: dict[Range, _Log], wanted: Sequence[Range], share: int) -> None:
         """Fetch the next records of these ranges, and remove those that cannot be read."""
+        fetch_bytes = max(min(share, _LARGE_FETCH_BYTES // self._windows**2), _SMALL_FETCH_BYTES)
         found = self._source.samples({each.place: readable[each].known for each in wanted}, fetch_bytes)
         for each in wanted:
             if samples := found.get(each.place):

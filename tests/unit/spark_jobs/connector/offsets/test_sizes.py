@@ -2,12 +2,13 @@
 
 import random
 from collections import Counter
+from unittest import mock
 
 import pytest
 
 pytest.importorskip("pyspark.sql.streaming.datasource")
 
-from odradek.spark_jobs.connector.offsets.planning import from_json, to_json
+from odradek.spark_jobs.connector.offsets.planning import from_json, rate_limit, to_json
 from odradek.spark_jobs.options.checks import OptionError
 from tests.unit.spark_jobs.connector.reading.test_stream_planner import ALL, A, B, planner
 from tests.unit.spark_jobs.made_up import MadeUpCluster, read_options
@@ -82,6 +83,16 @@ def test_the_driver_fetches_only_a_part_of_very_large_batches():
     *full, _ = sizes_of(logs, batches(cluster, limit=512 * MB))
     assert 0.6 * 512 * MB < min(full) <= max(full) < 1.5 * 512 * MB
     assert cluster.sampled < sum(map(len, logs)) / 4
+
+
+def test_one_backlog_among_many_partitions_takes_few_fetches_and_divisions():
+    cluster = MadeUpCluster({}, {("t", number): 1 for number in range(300)} | {A: 100_000})
+    cluster.size_at, cluster.samples = lambda partition, offset: 1000, mock.Mock(wraps=cluster.samples)
+    stream = planner(cluster, maxBytesPerTrigger=str(LIMIT))
+    with mock.patch("odradek.spark_jobs.connector.offsets.sizes.rate_limit", wraps=rate_limit) as divide:
+        assert from_json(stream.latest_offset(to_json(dict.fromkeys(cluster.ends, 0)), None))[A] == 8000 - 299
+    assert cluster.samples.call_count < 20
+    assert divide.call_count < 100
 
 
 def windowed_counts(found, times, delay):
