@@ -62,12 +62,12 @@ def fit_records(spark: Any) -> None:
 
 @contextlib.contextmanager
 def fitted_arrow(spark: Any, largest_bytes: int) -> Iterator[None]:
-    """Lift the job's limit on an Arrow batch's bytes, if no record is larger than this and the limit on rows suffices.
+    """Lift the job's limit on an Arrow batch's bytes, if the limit on rows keeps records of this size within 16 MiB.
 
-    Under any limit but the largest integer, the JVM adds up the sizes of all columns after each row.
+    Each core holds such a batch. Under any limit but the largest integer, the JVM adds up its columns after each row.
     """
     limit = spark.conf.get(_ARROW_BYTES)
-    if limit == _FOR_LARGE_RECORDS[_ARROW_BYTES] and 0 < largest_bytes * int(spark.conf.get(_ARROW_ROWS)) <= TASK_BYTES:
+    if limit == _FOR_LARGE_RECORDS[_ARROW_BYTES] and 0 < largest_bytes * int(spark.conf.get(_ARROW_ROWS)) <= 2**24:
         spark.conf.set(_ARROW_BYTES, str(2**31 - 1))
     try:
         yield

@@ -105,7 +105,7 @@ def test_what_the_user_has_set_stays(given: dict[str, str], expected: dict[str, 
 
 
 @pytest.mark.parametrize(
-    ("given", "largest", "expected"), [({}, 1000, "2147483647"), ({}, 250_000, "4194304"), ({ARROW: "1m"}, 1000, "1m")]
+    ("given", "largest", "expected"), [({}, 1000, "2147483647"), ({}, 6000, "4194304"), ({ARROW: "1m"}, 1000, "1m")]
 )
 def test_only_small_records_are_written_without_a_limit_on_arrow_batches(given, largest, expected):
     settings = {"spark.sql.execution.arrow.maxRecordsPerBatch": "10000", **given}
