@@ -98,6 +98,11 @@ class Session(Protocol):
         """Id of the current session; 0 before the first."""
         ...
 
+    @property
+    def is_connected(self) -> bool:
+        """Whether there is a session and it has a connection at this moment."""
+        ...
+
     def waited_ns(self) -> int:
         """How long the calling thread has been in `submit` altogether, since the thread began."""
         ...

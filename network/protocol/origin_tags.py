@@ -260,3 +260,5 @@ class TopicOrigins(Message, flexible=0):
     """In a question: answer only once no append is under way that these origins would have refused."""
     can_close: bool = boolean(tag=1)
     """In a response: the broker knows closed topics, and the other tagged fields of an origin."""
+    is_optional: bool = boolean(tag=2)
+    """In a question: fail if ZooKeeper is away. Otherwise a request thread waits until it returns."""

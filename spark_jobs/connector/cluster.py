@@ -132,12 +132,12 @@ class ClusterMetadata:
         """The ids in the last response about these topics; brokers before Kafka 2.8 have none."""
         return {name: self._topic_ids[name] for name in topics if self._topic_ids.get(name, ZERO_UUID) != ZERO_UUID}
 
-    def origins(self, topics: Iterable[str]) -> dict[str, Origin]:
+    def origins(self, topics: Iterable[str], *, is_optional: bool = False) -> dict[str, Origin]:
         """Return the origins of those topics that are copies. Raises ApiError and OSError."""
         from odradek.client.admin.origins import read_origins  # no task needs it
 
         try:
-            return read_origins(self.client, topics)
+            return read_origins(self.client, topics, is_optional=is_optional)
         except UnsupportedVersion:  # a service that has no configs to describe
             return {}
 

@@ -38,8 +38,8 @@ _WITH_OWN_CHECKPOINT = (
 class CopyMetadata(TopicMetadata, Protocol):
     """What a query asks the cluster about copies."""
 
-    def origins(self, topics: Iterable[str]) -> dict[str, Origin]:
-        """Return the origins of those topics that are copies."""
+    def origins(self, topics: Iterable[str], *, is_optional: bool = False) -> dict[str, Origin]:
+        """Return the origins of those topics that are copies. A lookup that `is_optional` fails instead of waiting."""
 
 
 def on_copies(position: Position, metadata: CopyMetadata, options: ReadOptions) -> Position:

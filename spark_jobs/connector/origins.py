@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Callable, Collection, Iterable
 
 from odradek.network.protocol.errors import ApiError
@@ -12,7 +11,7 @@ from odradek.timer.clock import Clock
 
 CLOSED_PATIENCE_MS = 5 * 60_000
 """A switch can be given up, which opens the topic again."""
-_LOOKUP_MS = 60_000
+_LOOKUP_MS, _RETRY_MS = 60_000, 10 * 60_000
 
 
 class Origins:
@@ -23,28 +22,31 @@ class Origins:
         self._clock = clock
         self.known: dict[str, Origin] = {}
         self._seen: set[bytes] = set()
-        self._due_ms = self._found_ms = 0
+        self._retry_ms = self._found_ms = 0
         self._closed_ms: dict[str, int] = {}
 
     def refresh(self, topics: Iterable[str], *, is_idle: bool = False) -> dict[str, Origin]:
-        """Look up the origins if a topic is new, or now and then if one is idle. Returns those of the new topics.
+        """Look up the origins if a topic is new, or now and then if one is idle or being filled.
 
-        A topic counts as new until it is no longer being filled.
+        Returns those of the topics that were new or being filled.
         """
         ids, now_ms = self._metadata.topic_ids(topics), self._clock.wall_ms()
         new = {topic for topic, each in ids.items() if each not in self._seen}
-        if not new and not (is_idle and now_ms >= self._due_ms):
+        filling = {topic for topic, origin in self.known.items() if origin.is_filling}
+        if now_ms < self._retry_ms or not (new or ((is_idle or filling) and now_ms >= self._found_ms + _LOOKUP_MS)):
             return {}
-        self._due_ms = now_ms + _LOOKUP_MS
-        with contextlib.suppress(ApiError, OSError):
-            self.known, self._found_ms = self._metadata.origins(ids), now_ms
-        self._seen = {each for topic, each in ids.items() if not (topic in self.known and self.known[topic].is_filling)}
+        try:
+            self.known = self._metadata.origins(ids, is_optional=True)
+        except (ApiError, OSError):
+            self._retry_ms = now_ms + _RETRY_MS
+            return {}
+        self._seen, self._found_ms = set(ids.values()), now_ms
         self._closed_ms = {
             topic: origin.since_ms or self._closed_ms.get(topic, now_ms)
             for topic, origin in self.known.items()
             if isinstance(origin, Closed)
         }
-        return {topic: origin for topic, origin in self.known.items() if topic in new}
+        return {topic: origin for topic, origin in self.known.items() if topic in new or topic in filling}
 
     def report_closed(self, finished: Collection[str] = (), fail: Callable[[str], None] = warn_once) -> None:
         """Warn of each closed topic. Call `fail` instead if it is `finished`, and has been closed for long."""

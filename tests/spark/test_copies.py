@@ -1,14 +1,20 @@
 """A stream, an archive and a mirror go on in the copy of their topic, unless they are ahead of it."""
 
+import contextlib
+import json
 import shutil
 from unittest import mock
 
 import pytest
 
-from odradek.client.admin.origins import write_origin
+from odradek.client.admin.origins import read_origins, write_origin
+from odradek.dev.ports import free_ports
+from odradek.dev.zookeeper.apache import EmbeddedZooKeeper
+from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.origin_tags import ORIGINAL, Closed
 from odradek.spark_jobs.connector.cluster import ClusterMetadata, DataLossError
 from odradek.spark_jobs.connector.offsets.planning import to_json
+from odradek.spark_jobs.connector.offsets.position import INITIAL, Position
 from odradek.spark_jobs.connector.reading.batch import OdradekReader
 from odradek.spark_jobs.connector.reading.stream import StreamPlanner
 from odradek.spark_jobs.jobs import archive, mirror, restore
@@ -18,6 +24,8 @@ from tests.spark.test_archive_restore import invoke
 from tests.spark.test_mirror import commit, committed
 from tests.spark.test_same_rows import drain, source
 from tests.spark.topics import copy_in_place, fill, make_topic, reader, remove_from_checkpoint
+from tests.support.cluster import running_cluster
+from tests.support.polling import eventually
 from tests.unit.spark_jobs.made_up import read_options
 
 AHEAD = "the query is ahead of the restored or migrated topic"
@@ -60,7 +68,7 @@ def test_a_query_that_still_names_the_cluster_of_a_closed_topic(cluster, caplog)
     with cluster.client() as client:
         write_origin(client, topic, Closed(ORIGINAL, bytes(range(16))))
     given = {"kafka.bootstrap.servers": cluster.bootstrap, "subscribe": topic}
-    OdradekReader(given).partitions()
+    OdradekReader({**given, "startingOffsets": json.dumps({topic: {"0": 5}})}).partitions()  # it finds no rows
     assert f"topic {topic} was closed by a switch" in caplog.text
 
     def start_after(minutes):
@@ -72,6 +80,31 @@ def test_a_query_that_still_names_the_cluster_of_a_closed_topic(cluster, caplog)
     start_after(3)
     with pytest.raises(DataLossError, match="was closed by a switch"):
         start_after(6)
+
+
+def test_queries_hold_no_request_thread_while_zookeeper_is_away(tmp_path):
+    zookeeper = EmbeddedZooKeeper(tmp_path / "zookeeper", free_ports(1)[0], tmp_path / "zookeeper.log")
+    with contextlib.ExitStack() as stack:
+        stack.callback(zookeeper.stop)
+        zookeeper.wait_until_ready(SystemClock())
+        cluster = stack.enter_context(running_cluster(["odradek"], tmp_path / "cluster", zookeeper.connect))
+        topic, client = make_topic(cluster, 1), stack.enter_context(cluster.client())
+        fill(cluster, topic, 20, 1)
+        zookeeper.stop()
+
+        def is_refused():
+            with pytest.raises((ApiError, OSError)) as caught:
+                read_origins(client, [topic], is_optional=True)
+            return "not connected to ZooKeeper" in str(caught.value)
+
+        eventually(is_refused, "the broker to notice the outage")
+        given = {"kafka.bootstrap.servers": cluster.bootstrap, "subscribe": topic, "maxRecordsPerPartition": "1"}
+        options = read_options(streaming=True, **given, startingOffsets="earliest")
+        for _ in range(10):  # more than the broker has request threads
+            assert len(OdradekReader(given).partitions()) == 20
+            with ClusterMetadata(options) as metadata:
+                end = StreamPlanner(options, metadata, SystemClock()).latest_offset(INITIAL, None)
+            assert Position.parse(end).offsets == {(topic, 0): 20}
 
 
 def test_a_checkpoint_of_the_connector(spark, cluster, tmp_path):

@@ -12,7 +12,7 @@ from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.controller.topic_names import check_topic_name
 from odradek.controller.zk.session import ZkError
-from odradek.network.protocol.errors import ApiError
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.origin_tags import Origin, TopicOrigin, TopicOrigins
 from odradek.reporting.audit import Change
 
@@ -23,6 +23,9 @@ FILLING_RIGHTS: Final = (Operation.ALTER, Operation.WRITE)
 def describe_origins(call: Call[Any], asked: TopicOrigins) -> TopicOrigins:
     """Return each topic's origin. That needs `Describe`, which every reader has. An unknown topic is no copy."""
     answers, admitted = _admit(call, (Operation.DESCRIBE,), asked)
+    if asked.is_optional and not call.broker.zk.session.is_connected:
+        away = ApiError(ErrorCode.REQUEST_TIMED_OUT, "The broker is not connected to ZooKeeper.")
+        return TopicOrigins(topics=[_failed(topic, away) for topic in answers], can_close=True)
     try:
         found = call.broker.origin_admin.read(list(admitted))
     except ZkError as error:

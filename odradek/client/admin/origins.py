@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final
 
@@ -23,6 +24,7 @@ _STATES: Final = {Fate.EXISTS: "filling", Fate.DELETED: "orphaned", Fate.RECREAT
 _FATES: Final = {Fate.EXISTS: "", Fate.DELETED: "; the source had deleted the topic", Fate.RECREATED: "; it is stale"}
 _READ_COMMITTED: Final = 1
 _OFFSETS_TIMEOUT_MS: Final = 3_000
+_OPTIONAL_TIMEOUT_MS: Final = 10_000
 
 
 def is_odradek(client: ClusterClient) -> bool:
@@ -30,14 +32,17 @@ def is_odradek(client: ClusterClient) -> bool:
     return _ask(client, None, TopicOrigins()) is not None
 
 
-def read_origins(client: ClusterClient, topics: Iterable[str]) -> dict[str, Origin]:
+def read_origins(client: ClusterClient, topics: Iterable[str], *, is_optional: bool = False) -> dict[str, Origin]:
     """Return the origins of those topics that are copies or closed. Other brokers than Odradek's know of none.
 
-    Raises ApiError for a topic that the login may not describe, and OSError.
+    Raises ApiError for a topic that the login may not describe, and OSError. A lookup that `is_optional` also raises
+    instead of waiting for ZooKeeper. It makes one short attempt, since each holds a request thread of a 0.14.0 broker.
     """
     found: dict[str, Origin] = {}
     for part in _parts(TopicOrigin(topic=each) for each in topics):
-        answers = _ask(client, None, part)
+        part.is_optional = is_optional
+        broker = random.choice(list(client.brokers()) or [-1]) if is_optional else None
+        answers = _ask(client, broker, part)
         if answers is None:
             break
         for error in _errors(answers).values():
@@ -163,7 +168,10 @@ def _order(topics: Iterable[str]) -> TopicOrigins:
 
 def _ask(client: ClusterClient, broker: int | None, question: TopicOrigins) -> TopicOrigins | None:
     request = DescribeConfigsRequest(unknown_tags=tags_of(question))
-    return carried(client.call_any(request) if broker is None else client.call_broker(broker, request), TopicOrigins)
+    if broker is None:
+        return carried(client.call_any(request), TopicOrigins)
+    timeout_ms = _OPTIONAL_TIMEOUT_MS if question.is_optional else None
+    return carried(client.call_broker(broker, request, timeout_ms), TopicOrigins)
 
 
 def _ask_all(client: ClusterClient, question: TopicOrigins) -> Iterator[tuple[int, TopicOrigins | None]]:

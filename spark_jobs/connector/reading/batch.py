@@ -67,8 +67,8 @@ class OdradekReader(FilteredReader):
         Contact(options.bootstrap_servers).start_query()
         stops: dict[Partition, int] = {}
         with _metadata(options) as metadata:
-            ranges = self._bounds.narrow(plan_batch(metadata, options, on_stop=stops.update), metadata)
-            parts = divided(metadata, options, ranges)
+            ranges = plan_batch(metadata, options, on_stop=stops.update)
+            parts = divided(metadata, options, self._bounds.narrow(ranges, metadata))
             if isinstance(metadata, ClusterMetadata):
                 origins = Origins(metadata, SystemClock())
                 origins.refresh({each.topic for each in ranges})

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from pyspark.sql.types import (
     ArrayType,
@@ -24,6 +24,7 @@ from odradek.spark_jobs.options.read import ReadOptions
 from odradek.spark_jobs.spark_versions import InputPartition
 from odradek.spark_jobs.workers.contact import Contact
 from odradek.spark_jobs.workers.garbage import freeze_imports
+from odradek.timer.clock import SystemClock
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -91,10 +92,12 @@ def tasks(
 def divided(metadata: ClusterMetadata | WithoutBrokers, options: ReadOptions, ranges: list[Range]) -> list[Range]:
     """The ranges that one task each reads."""
     most = options.max_records_per_partition
-    if most and (wide := {each.topic for each in ranges if each.size > _FEW_TASKS * most}):
+    if most and options.bootstrap_servers and (wide := {it.topic for it in ranges if it.size > _FEW_TASKS * most}):
         from odradek.spark_jobs.connector.copies import around_gaps
+        from odradek.spark_jobs.connector.origins import Origins
 
-        ranges = [each for each in around_gaps(ranges, metadata.origins(wide)) if each.size]
+        origins = Origins(cast("ClusterMetadata", metadata), SystemClock()).refresh(wide)
+        ranges = [each for each in around_gaps(ranges, origins) if each.size]
     if options.store is not None:
         from odradek.spark_jobs.connector.remote.reading import split_uploaded
 
@@ -125,7 +128,6 @@ def fetch_rows(
     from odradek.frames.records.decoder import Decoder, next_offset_after
     from odradek.spark_jobs.connector.cluster import ClusterMetadata, data_loss_reporter
     from odradek.spark_jobs.connector.fetcher import PartitionFetcher
-    from odradek.timer.clock import SystemClock
 
     range_ = task.range
     on_data_loss = data_loss_reporter(options, logger.warning)

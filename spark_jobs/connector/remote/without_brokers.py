@@ -11,7 +11,6 @@ from odradek.log.remote.manifest_format import load
 from odradek.log.remote.reader import Reader
 from odradek.log.remote.store.interface import NotFound, is_name
 from odradek.log.remote.store.layout import Place, clusters, id_text, manifests_prefix, places
-from odradek.network.protocol.origin_tags import Origin
 from odradek.spark_jobs.connector.cluster import SubscriptionError
 from odradek.spark_jobs.connector.offsets.planning import Range
 from odradek.spark_jobs.connector.remote.record_sets import Uploaded
@@ -142,10 +141,6 @@ class WithoutBrokers:
 
     def missing(self, partitions: Iterable[Partition], topic_ids: Mapping[str, bytes]) -> set[Partition]:
         return {(topic, number) for topic, number in partitions if number not in self._places(topic)}
-
-    def origins(self, topics: Iterable[str]) -> dict[str, Origin]:
-        """Only brokers know which topics are copies."""
-        return {}
 
     def leader(self, topic: str, partition: int) -> None:
         """Return no leader, since there are no brokers."""

@@ -64,7 +64,7 @@ class MadeUpCluster:
     def topic_ids(self, topics):
         return {topic: self.ids[topic] for topic in topics if topic in self.ids}
 
-    def origins(self, topics):
+    def origins(self, topics, *, is_optional=False):
         return {topic: self.copies[topic] for topic in topics if topic in self.copies}
 
     def samples(self, starts, fetch_bytes):

@@ -166,6 +166,25 @@ def test_a_limit_does_not_count_the_offsets_of_a_gap():
     assert from_json(planner(cluster, maxOffsetsPerTrigger="20").latest_offset(at({A: 10}), None)) == {A: 10**9 + 20}
 
 
+def test_a_limit_passes_a_gap_after_a_failed_lookup(clock):
+    cluster = copy(new_starts=(10**9,))
+    cluster.ends[A], start = 10**9 + 30, at({A: 10}, NEW_ID)
+    stream = planner(cluster, clock, maxOffsetsPerTrigger="20")
+    with mock.patch.object(cluster, "origins", side_effect=TimeoutError):
+        assert from_json(stream.latest_offset(start, None)) == {A: 30}
+    clock.advance(10 * MINUTE)
+    assert from_json(stream.latest_offset(start, None)) == {A: 10**9 + 20}
+
+
+def test_a_stream_on_a_standby_looks_its_origin_up_once_a_minute(clock):
+    cluster = copy(None)
+    cluster.origins, stream = mock.Mock(wraps=cluster.origins), planner(cluster, clock)
+    for _ in range(20):
+        stream.latest_offset(at({A: 10}, NEW_ID), ALL)
+        clock.advance(MINUTE // 10)
+    assert cluster.origins.call_count == 2
+
+
 def test_a_gap_gets_no_tasks():
     cluster, options = copy((50, 50), new_starts=(10**6, 10**6)), read_options(maxRecordsPerPartition="1000")
     parts = divided(cluster, options, [Range(*A, 0, 10**6 + 50), Range(*B, 60, 10**6 + 50)])
