@@ -27,7 +27,7 @@ Commands that connect to a cluster have `--bootstrap-server`, `--profile`, `--co
 `--request-timeout-ms`. The first of these that is set selects the cluster:
 
 1. `--bootstrap-server HOST:PORT,...` (or `-b`), `-X bootstrap.servers=...`, or `--profile NAME`
-2. the variable `ODRADEK_BOOTSTRAP_SERVERS` (also in the singular)
+2. the variable `ODRADEK_BOOTSTRAP_SERVERS`
 3. the variable `ODRADEK_PROFILE`, the name of a profile
 4. `bootstrap.servers` in the client file
 5. the `default` of the profile file
@@ -101,7 +101,7 @@ line is invalid. The help of the other checks, such as `log verify` and `schemas
 """
 
 VARIABLES = {
-    "ODRADEK_BOOTSTRAP_SERVERS": "Bootstrap brokers of commands and Spark jobs. The final S is optional.",
+    "ODRADEK_BOOTSTRAP_SERVERS": "Bootstrap brokers of commands and Spark jobs.",
     "ODRADEK_PROFILE": "The name of the profile to use.",
     "ODRADEK_LOCAL_BROKER": "The image sets this to the file in which commands find their container's broker.",
     "ODRADEK_PROFILES": "The path of the profile file.",

@@ -20,11 +20,10 @@ from odradek.client.groups.offsets import end_offsets
 from odradek.client.groups.view import view
 from odradek.client.offsets import EARLIEST, LATEST
 from odradek.cluster import Cluster
-from odradek.frames.reading.raw import latest_of_keys
+from odradek.frames.reading.raw import latest_of_keys, sizes_of
 from odradek.frames.reading.rows import SAMPLE_BYTES
 from odradek.frames.record_columns import PARTITION
 from odradek.frames.schemas.columnar.arrays import integers_of
-from odradek.frames.schemas.framing import spans_of
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.group_offsets import NO_MEMBER
 from odradek.reporting.plurals import counted
@@ -129,9 +128,9 @@ def consume_topic(
 ) -> Iterator[Portion]:
     """Give a ``with`` block the records since a group's committed offsets, and commit if it ends without an exception.
 
-    The keys and values of a portion have at most ``max_bytes``, unless it is a single record. ``since`` says where a
-    partition without a committed offset starts, and ``until`` stops each partition at its first later record. The
-    group must have no members. The other arguments are those of `read_topic`, except ``last`` and ``latest``.
+    The keys, values and headers of a portion have at most ``max_bytes``, unless it is a single record. ``since`` says
+    where a partition without a committed offset starts, and ``until`` stops each partition at its first later record.
+    The group must have no members. The other arguments are those of `read_topic`, except ``last`` and ``latest``.
     """
     if options.get("last") is not None or options.get("latest"):
         raise ValueError("a group would skip records with last or latest, so use those with read_topic")
@@ -147,9 +146,8 @@ def consume_topic(
         offsets = fetching.positions | cut
         yield Portion(table, bool(cut), {each.partition: count for each, count in fetching.lost.items()})
         with read.reported():  # unchanged offsets are committed too, since they would expire otherwise
-            if (
-                read.client.metadata([topic]).topics[topic].topic_id != topic_id
-            ):  # they would skip its successor's records
+            current = read.client.metadata([topic]).topics[topic]
+            if current.topic_id != topic_id:  # the offsets would skip records of its successor
                 raise CommandError(f"topic {topic} was deleted during the block, so group {group} has not committed")
             if errors := commit_errors(read.client, read.client.clock, group, offsets, NO_MEMBER):
                 reason = "it has members now" if view(read.client, group).members else describe(min(errors), None)
@@ -173,12 +171,11 @@ def _group_starts(read: Read, fetching: Fetching, group: str) -> Offsets:
 
 
 def _limited(batches: Generator[pa.RecordBatch, None, None], room: int, cut: Offsets) -> Iterator[pa.RecordBatch]:
-    """Yield records until their keys and values have filled the room, and put the first that is left into `cut`."""
+    """Yield records until they have filled the room, and put the first that is left into `cut`."""
     least = 1
     with contextlib.closing(batches):
         for batch in batches:
-            lengths = (np.diff(spans_of(batch[name])[1]).ravel() for name in ("key", "value"))
-            sizes = np.cumsum(np.maximum(sum(lengths), 1))
+            sizes = np.cumsum(np.maximum(sizes_of(batch), 1))
             count = max(least, int(np.searchsorted(sizes, room, "right")))
             yield batch[:count]
             if count < len(batch):

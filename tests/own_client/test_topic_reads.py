@@ -4,6 +4,7 @@ import asyncio
 import io
 import json
 import os
+import pty
 import signal
 import subprocess
 import sys
@@ -204,7 +205,7 @@ def test_a_subject_gives_the_types_and_a_removed_field_is_reported(cluster, topi
     serialized(cluster, topic, AvroSerializer, old, {"price": Decimal("19.90"), "note": "gift"})
     assert read_topic(topic, cluster)["price"].type == pa.decimal128(6, 2)
     serialized(cluster, topic, AvroSerializer, old | {"fields": [price]}, {"price": Decimal("100.00")})
-    with pytest.warns(TopicWarning, match="removed or renamed: note"):
+    with pytest.warns(TopicWarning, match=r"lacks: Order\.note;"):
         assert pl.DataFrame(read_topic(topic, cluster))["price"].max() == 100
     assert read_topic(topic, cluster, version=1)["note"].to_pylist() == ["gift", ""]
     put(cluster, topic, 1)
@@ -212,14 +213,18 @@ def test_a_subject_gives_the_types_and_a_removed_field_is_reported(cluster, topi
         read_topic(topic, cluster, version=1)
 
 
-def test_a_property_that_the_json_schema_does_not_declare_is_reported(cluster, topic):
+def test_a_property_that_the_json_schema_does_not_declare_stops_a_group(cluster, topic):
     inner = {"type": "object", "properties": {"a": {"type": "integer"}}}
     schema = {"title": "T", "type": "object", "properties": {"items": {"type": "array", "items": inner}}}
     serialized(cluster, topic, JSONSerializer, schema, {"items": [{"a": 1}]})
     assert read_topic(topic, cluster)["items"].to_pylist() == [[{"a": 1}]]
     serialized(cluster, topic, JSONSerializer, schema, {"items": [{"a": 1, "b": 2}]})
-    with pytest.warns(TopicWarning, match=r"does not declare .*items\.b"):
-        read_topic(topic, cluster)
+    with (
+        pytest.raises(RecordValueError, match=r"offset 1: field items\.b: the schema does not declare it"),
+        consume_topic(topic, cluster, group=topic),
+    ):
+        pass
+    assert read_topic(topic, cluster, values="json")["items"][1].as_py() == [{"a": 1, "b": 2}]
 
 
 def test_the_cluster_is_found_as_by_the_commands(cluster, topic, tmp_path, monkeypatch):
@@ -254,6 +259,14 @@ def test_a_group_gets_every_record_in_portions(cluster, topic):
     assert [(len(rows), has_more) for rows, has_more in portions] == [(1, 1), (2, 1), (3, 1), (1, 0), (0, 0)]
     assert sorted(each for rows, _ in portions for each in rows) == list(range(7))
     assert cluster.committed(topic, topic) == {0: 5, 1: 2}
+
+
+def test_headers_count_towards_the_size_of_a_portion(cluster, topic):
+    for number, headers in enumerate(({"a": "x" * 49, "b": "y" * 49}, {}, {"c": "z" * 99}, {"d": ""})):
+        put(cluster, topic, number, headers=headers, partition=0)
+    for limit, expected in ((223, [0, 1]), (117, [2, 3])):
+        with consume_topic(topic, cluster, group=topic, max_bytes=limit) as portion:
+            assert numbers(portion.table) == expected
 
 
 def test_a_group_renews_unchanged_offsets(cluster, topic):
@@ -335,6 +348,20 @@ def test_a_notebook_shows_progress_inside_its_event_loop(cluster, topic, monkeyp
         monkeypatch.setattr(sys, "stderr", stream := type("Stream", (io.StringIO,), {"__module__": module})())
         assert numbers(asyncio.run(cell())) == [1]
         assert ("100% records: 1" in stream.getvalue() and stream.getvalue().endswith(" \r")) == is_shown
+
+
+def test_a_terminal_shows_progress_unless_it_is_turned_off(cluster, topic, monkeypatch):
+    put(cluster, topic, 1)
+    monkeypatch.setattr(progress, "_QUIET_MS", 0)
+    screen, terminal = pty.openpty()
+    with open(screen, "rb", 0) as shown, open(terminal, "w") as stream, monkeypatch.context() as patch:
+        patch.setattr(sys, "stderr", stream)
+        read_topic(topic, cluster, progress=False)
+        read_topic(topic, cluster)
+        print("end", file=stream, flush=True)
+        _, line, erased, *_ = shown.readline().decode().split("\r")
+    assert line.endswith("100% records: 1")
+    assert erased == " " * len(line)
 
 
 def test_ctrl_c_stops_a_read_that_waits(cluster, topic):

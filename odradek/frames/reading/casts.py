@@ -84,8 +84,8 @@ def _scalars(array: pa.Array, kind: pa.DataType) -> pa.Array:
         if is_same.false_count:
             raise ValueError
         return found
-    if pa.types.is_decimal(kind) and pc.match_substring_regex(array, f"[eE]|.{{{max(0, 38 - kind.scale)}}}").true_count:
-        exact = to_decimal(kind.precision, kind.scale)  # Arrow may overflow while it reads so many digits
+    if pa.types.is_decimal(kind) and _may_overflow(array, kind):
+        exact = to_decimal(kind.precision, kind.scale)
         return pa.array([None if each is None else exact(Decimal(each)) for each in array.to_pylist()], kind)
     if is_bytes(kind):
         return pa.array([each and base64.b64decode(each, validate=True) for each in array.to_pylist()], kind)
@@ -94,3 +94,9 @@ def _scalars(array: pa.Array, kind: pa.DataType) -> pa.Array:
     if pa.types.is_timestamp(kind) and kind.unit in ("s", "ms"):  # the text may end with more zeros than the unit has
         array = array.cast(pa.timestamp("us", kind.tz))
     return array.cast(pa.date32()).cast(kind) if pa.types.is_date(kind) else array.cast(kind)
+
+
+def _may_overflow(texts: pa.Array, kind: pa.DataType) -> bool:
+    """Whether a text may have more digits than a decimal's bits hold. Arrow wraps those around without an error."""
+    digits = kind.bit_width * 3 // 10 - max(0, kind.scale)
+    return bool(pc.match_substring_regex(texts, f"[eE]|.{{{max(0, digits)}}}").true_count)

@@ -27,6 +27,7 @@ from odradek.frames.schemas.json_schema.plan import Target, json_program
 from odradek.frames.schemas.shapes import FieldError
 from odradek.network.inputs.json_text import as_written
 from odradek.schemas.errors import RecordError, UnsupportedSchemaError
+from odradek.schemas.identity import HEAD_SIZES
 from odradek.schemas.json_schema.digits import text_of
 from odradek.schemas.json_schema.form import Node
 
@@ -54,7 +55,7 @@ class JsonValues:
         self._program: tuple[Target, Program | None] | None = None
 
     def decode(self, batch: pa.RecordBatch, refuse: Refuse) -> pa.Array:
-        data, spans = spans_of(batch["value"])
+        data, spans = _objects(batch["value"])
         is_wanted, patience = valid_of(batch["value"]), _FIRST_RECORDS
         if self._program is None:  # a record that the loop refuses is slow, and without types it would refuse all
             for start, end in spans[is_wanted][:patience]:
@@ -118,6 +119,16 @@ class JsonValues:
         found = target.read(value)
         self._inferred, self._node, self._target = inferred, node, target
         return found
+
+
+def _objects(column: pa.Array) -> tuple[Any, Int64s]:
+    """Return the bytes and spans of the values, without the schema id that a registry's serializer puts before JSON."""
+    data, spans = spans_of(column)
+    for first, size in HEAD_SIZES.items():
+        rows = np.flatnonzero(spans[:, 1] - spans[:, 0] > size)
+        rows = rows[data[spans[rows, 0]] == first]
+        spans[rows[data[spans[rows, 0] + size] == ord("{")], 0] += size
+    return data, spans
 
 
 def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:

@@ -12,6 +12,7 @@ from odradek.client.errors import CommandError
 from odradek.frames.records.columns import Int64s, arrow_schema
 from odradek.frames.records.decoder import CorruptBatchError, Decoder
 from odradek.frames.schemas.columnar.arrays import integers_of, numbers, valid_of
+from odradek.frames.schemas.framing import spans_of
 from odradek.log.topic_partition import TopicPartition
 
 _COLUMNS = ("topic", "partition", "offset", "timestamp", "key", "headers", "value")
@@ -49,6 +50,18 @@ def joined(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
 def where(batch: pa.RecordBatch, is_kept: Any) -> pa.RecordBatch:
     """The rows that a NumPy mask marks."""
     return batch if is_kept.all() else batch.filter(numbers(pa.bool_(), np.ones(len(is_kept), np.bool_), is_kept))
+
+
+def sizes_of(batch: pa.RecordBatch) -> Int64s:
+    """The bytes in each record's key, value and headers."""
+    headers = batch["headers"]
+    ends = np.cumsum(np.append(0, sum(map(_lengths, headers.values.flatten()))))
+    sizes: Int64s = _lengths(batch["key"]) + _lengths(batch["value"]) + np.diff(ends[integers_of(headers.offsets)])
+    return sizes
+
+
+def _lengths(column: pa.Array) -> Int64s:
+    return np.diff(spans_of(column)[1]).ravel()
 
 
 def latest_of_keys(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:

@@ -1,9 +1,9 @@
-"""Finds the properties that a JSON schema allows without declaring them, and that therefore have no column."""
+"""Finds the properties that JSON schemas allow without declaring them, and that therefore have no column."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 import numpy as np
@@ -15,35 +15,51 @@ from odradek.frames.schemas.json_schema.plan import json_program
 from odradek.schemas.json_schema.form import NOTHING, Node
 
 
-def undeclared_finder(kind: pa.DataType) -> Callable[[Any, Int64s], str | None]:
-    """Return a function from valid JSON payloads to the path of the first property that this type lacks."""
-    node = _closed(kind)
-    program = json_program(node, no_validator, None)
+class Undeclared:
+    """Compares the payloads of one writer schema with its type, `written`, and the reader's, `kind`."""
 
-    def find(data: Any, spans: Int64s) -> str | None:
+    def __init__(self, kind: pa.DataType, written: pa.DataType) -> None:
+        self.left_out: list[str] = []
+        """The paths of the properties that only the writer declares."""
+        self._node = self._closed(kind, written, "")
+        self._program = json_program(self._node, no_validator, None)
+
+    def find(self, data: Any, spans: Int64s) -> Iterator[tuple[int, str]]:
+        """Yield the position of each valid payload with a value that neither schema declares, and that value's path."""
         is_left = np.ones(len(spans), np.bool_)
-        for positions, _ in program.read(data, spans) if program else ():
+        for positions, _ in self._program.read(data, spans) if self._program else ():
             is_left[positions] = False
-        values = (json.loads(data[start:end].tobytes()) for start, end in spans[is_left])
-        return next((path for value in values for path in _paths(node, value, "")), None)
+        for position in np.flatnonzero(is_left).tolist():
+            value = json.loads(data[slice(*spans[position])].tobytes())
+            if (path := next(_paths(self._node, value, ""), None)) is not None:
+                yield position, path
 
-    return find
-
-
-def _closed(kind: pa.DataType) -> Node:
-    if pa.types.is_struct(kind):
-        return {"properties": {each.name: _closed(each.type) for each in kind}, "additionalProperties": NOTHING}
-    if pa.types.is_map(kind):
-        return {"additionalProperties": _closed(kind.item_type)}
-    return {"items": _closed(kind.value_type)} if pa.types.is_list(kind) else {}
+    def _closed(self, kind: pa.DataType, written: pa.DataType, prefix: str) -> Node:
+        if pa.types.is_struct(kind):
+            others = {each.name: each.type for each in written} if pa.types.is_struct(written) else {}
+            own = {
+                each.name: self._closed(each.type, others.pop(each.name, pa.null()), f"{prefix}{each.name}.")
+                for each in kind
+            }
+            self.left_out += [prefix + name for name in others]
+            return {"properties": own | {name: {} for name in others}, "additionalProperties": NOTHING}
+        if pa.types.is_map(kind):
+            item = written.item_type if pa.types.is_map(written) else pa.null()
+            return {"additionalProperties": self._closed(kind.item_type, item, prefix)}
+        if pa.types.is_list(kind):
+            item = written.value_type if pa.types.is_list(written) else pa.null()
+            return {"items": self._closed(kind.value_type, item, prefix)}
+        return {}
 
 
 def _paths(node: Node, value: Any, path: str) -> Iterator[str]:
+    if value is None:
+        return
     if node is NOTHING:
         yield path[1:]
     elif "items" in node:
-        yield from (found for each in value or () for found in _paths(node["items"], each, path))
+        yield from (found for each in value for found in _paths(node["items"], each, path))
     elif node:
-        for name, each in (value or {}).items():
+        for name, each in value.items():
             inner = node.get("properties", {}).get(name, node["additionalProperties"])
             yield from _paths(inner, each, f"{path}.{name}")

@@ -2,20 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+import contextvars
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
+import numpy as np
 import pyarrow as pa
 
 from odradek.frames.reading.casts import Refuse, converted
-from odradek.frames.reading.undeclared import undeclared_finder
-from odradek.frames.schemas.columnar.arrays import valid_of
+from odradek.frames.reading.undeclared import Undeclared
+from odradek.frames.schemas.avro.decoder import AvroDecoder
+from odradek.frames.schemas.columnar.arrays import taken, valid_of
 from odradek.frames.schemas.decoding import decode_frames, make_decoder, with_headers
 from odradek.frames.schemas.framing import frames_of
+from odradek.frames.schemas.protobuf.decoder import ProtobufDecoder
+from odradek.frames.schemas.protobuf.nanoseconds import ARE_CUT
 from odradek.reporting.plurals import first_few
 from odradek.schemas.errors import UnknownSchemaError, UnsupportedSchemaError
-from odradek.schemas.registry.client import JSON, Registry, Schema
+from odradek.schemas.registry.client import Registry, Schema
+
+_UNDECLARED = "the schema does not declare it; register a version that does, or read the values as plain JSON"
 
 
 class Values(Protocol):
@@ -44,53 +51,60 @@ class PlainValues:
 class RegistryValues:
     """Decodes values in Confluent's wire format as the type of the `reader` schema. Raises SchemaError.
 
-    `warn` is told of the fields that records have and the reader schema lacks.
+    `warn` is told of what the reader schema leaves out by design: the fields and symbols that only a writer's version
+    has, and Protobuf's nanoseconds. A JSON property that neither version declares is refused.
     """
 
     def __init__(self, registry: Registry, reader: Schema, message: str | None, warn: Callable[[str], None]) -> None:
-        self._registry, self._reader, self._message, self._warn = registry, reader, message, warn
+        self._registry, self._reader, self._warn = registry, reader, warn
         self._decoder = make_decoder(registry.place, reader, message)
-        self._compared = {reader.id}
-        self._undeclared = undeclared_finder(self._decoder.arrow_type) if reader.kind == JSON else None
+        self._compared: dict[int, Undeclared | None] = {}
+        self._has_cut = False
 
     def decode(self, batch: pa.RecordBatch, refuse: Refuse) -> pa.Array:
         column, of_headers = with_headers(batch, "value", "value")
-        frames = frames_of(column)
-        values, errors = decode_frames(self._registry, self._reader, self._decoder, frames)
+        frames, context = frames_of(column), contextvars.copy_context()
+        context.run(ARE_CUT.set, False)
+        values, errors = context.run(decode_frames, self._registry, self._reader, self._decoder, frames)
+        is_read = valid_of(values).copy()
+        for number, every in frames.groups.items():
+            rows = every[is_read[every]]
+            if len(rows) and (undeclared := self._compare(number)):
+                for position, path in undeclared.find(frames.data, frames.spans[rows]):
+                    is_read[rows[position]] = False
+                    errors[int(rows[position])] = f"field {path}: {_UNDECLARED}"
         for row, reason in sorted((errors | of_headers).items()):
             refuse(row, reason)
-        for number, rows in frames.groups.items():
-            if number not in self._compared and not errors.keys() >= set(rows.tolist()):
-                self._compare(number)
-        if self._undeclared is not None and (path := self._undeclared(frames.data, frames.spans[valid_of(values)])):
-            self._undeclared = None
-            self._warn(
-                f"schema {self._reader.id} does not declare all properties of the records, such as {path}; they are "
-                "left out until a version of the subject declares them"
-            )
-        return values
+        if context[ARE_CUT] and not self._has_cut:
+            self._has_cut = True
+            self._warn("timestamps are cut to microseconds; read the values as bytes to keep their nanoseconds")
+        return taken(values, np.where(is_read, np.arange(len(values)), -1)) if errors else values
 
     def fix(self) -> pa.DataType:
         return self._decoder.arrow_type
 
-    def _compare(self, number: int) -> None:
-        self._compared.add(number)
+    def _compare(self, number: int) -> Undeclared | None:
+        """Warn once of what only this writer schema has. For JSON, return the finder of what no schema has."""
+        if number not in self._compared:
+            writer, undeclared = self._reader if number == self._reader.id else self._registry.by_id(number), None
+            if isinstance(self._decoder, AvroDecoder | ProtobufDecoder):
+                left_out = self._decoder.left_out(writer)
+            else:
+                undeclared = Undeclared(self.fix(), self._type_of(writer))
+                left_out = undeclared.left_out
+            self._compared[number] = undeclared
+            if left_out:
+                self._warn(
+                    f"records of schema {number} may have what schema {self._reader.id}, which gives the columns, "
+                    f"lacks: {first_few(sorted(set(left_out)))}; choose another version of the subject to read that"
+                )
+        return self._compared[number]
+
+    def _type_of(self, writer: Schema) -> pa.DataType:
         try:
-            written = make_decoder(self._registry.place, self._registry.by_id(number), self._message).arrow_type
-        except UnsupportedSchemaError:  # it can be read, but has no columns of its own to compare
-            return
-        if lacking := sorted(set(_paths(written)) - set(_paths(self.fix()))):
-            self._warn(
-                f"records of schema {number} have fields that schema {self._reader.id}, which gives the columns, has "
-                f"removed or renamed: {first_few(lacking)}; choose another version of the subject to read them"
-            )
-
-
-def _paths(kind: pa.DataType, prefix: str = "") -> Iterator[str]:
-    for each in map(kind.field, range(kind.num_fields)):
-        is_named = pa.types.is_struct(kind)
-        yield from [prefix + each.name] * is_named
-        yield from _paths(each.type, f"{prefix}{each.name}." if is_named else prefix)
+            return make_decoder(self._registry.place, writer, None).arrow_type
+        except UnsupportedSchemaError:  # it can be read, but has no columns of its own
+            return pa.null()
 
 
 def subject_schema(registry: Registry, topic: str, part: str = "value") -> Schema | None:

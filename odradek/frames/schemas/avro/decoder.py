@@ -18,7 +18,7 @@ import pyarrow as pa
 
 from odradek.frames.schemas.avro.column_types import column_type, single_type
 from odradek.frames.schemas.avro.plan import avro_program
-from odradek.frames.schemas.avro.resolution import Plan, resolve
+from odradek.frames.schemas.avro.resolution import Plan, left_out, resolve
 from odradek.frames.schemas.carried import MAX_TYPES
 from odradek.frames.schemas.columnar.program import Program
 from odradek.frames.schemas.shapes import ARRAY, AS_TEXT, JSON_TEXT, MAP, RECORD, SCALAR, Branch, FieldError, Shape
@@ -88,6 +88,10 @@ class AvroDecoder:
     def program(self, writer: Schema) -> Program | None:
         root, _, depth_check = remembered(self._writers, writer, self._plan)
         return avro_program(root, self._reader) if depth_check is None else None
+
+    def left_out(self, writer: Schema) -> list[str]:
+        """The fields and enum symbols of a writer that the reader lacks."""
+        return left_out(remembered(self._writers, writer, self._plan).root, self._reader)
 
     def _plan(self, writer: Schema) -> _Writer:
         from fastavro import parse_schema

@@ -54,8 +54,16 @@ def resolve(writer: AvroType, reader: AvroType) -> Plan:
     return Plan(_defined_once(plan.schema, set()), plan.convert)
 
 
+def left_out(writer: AvroType, reader: AvroType) -> list[str]:
+    """Return the writer's fields that the reader skips, and the symbols that it replaces with an enum's default."""
+    resolver = _Resolver()
+    resolver.plan(writer, reader)
+    return resolver.left_out
+
+
 class _Resolver:
     def __init__(self) -> None:
+        self.left_out: list[str] = []
         self._numbers = itertools.count()
         self._plans: dict[tuple[AvroType, AvroType], Plan] = {}
         self._unread: dict[tuple[AvroType, bool], Any] = {}
@@ -110,6 +118,9 @@ class _Resolver:
         if writer.kind in ("array", "map"):
             schema, convert = self.plan(writer.children[0], reader.children[0])
             return Plan(_collection(writer.kind, schema), None if convert is None else _each(writer.kind, convert))
+        if writer.kind == "enum" and reader.attributes.get("default") is not None:
+            replaced = set(writer.attributes["symbols"]) - set(reader.attributes["symbols"])
+            self.left_out += [f"{_unqualified(writer.name)}.{each}" for each in replaced]
         schema = reader.kind if writer.kind in ("string", "bytes") else self._unconverted(writer)
         try:
             return Plan(schema, scalar_converter(writer, reader))
@@ -125,6 +136,7 @@ class _Resolver:
         for each in writer.fields:
             target = targets.get(each.name)
             if target is None:  # Arrow ignores keys that the column does not have
+                self.left_out.append(f"{_unqualified(writer.name)}.{each.name}")
                 fields.append((next(spare), self._unconverted(each.type)))
                 continue
             schema, convert = self.plan(each.type, target.type)

@@ -19,6 +19,7 @@ import pyarrow as pa
 from odradek.frames.schemas.carried import MAX_TYPES
 from odradek.frames.schemas.columnar.program import Program
 from odradek.frames.schemas.protobuf.decimals import decimal_converter, decimal_type, is_decimal
+from odradek.frames.schemas.protobuf.nanoseconds import ARE_CUT
 from odradek.frames.schemas.protobuf.plan import has_default, protobuf_program
 from odradek.frames.schemas.shapes import ARRAY, JSON_TEXT, MAP, RECORD, SCALAR, Branch, FieldError, Shape
 from odradek.schemas.cache import remembered
@@ -102,6 +103,18 @@ class ProtobufDecoder:
         paths = [path for path, name in names.items() if name == self._name]
         prefixes = [*map(path_bytes, paths), *[_FIRST_MESSAGE] * ((0,) in paths)]
         return protobuf_program(self._class.DESCRIPTOR, self.arrow_type, prefixes, _converter, WRAPPERS)
+
+    def left_out(self, writer: Schema) -> list[str]:
+        """The fields of a writer that has the reader's message, whose numbers the reader lacks or uses for others."""
+        root = compile_schema(writer).pool.FindMessageTypeByName(self._name), self._class.DESCRIPTOR
+        inner = ((one.message_type, other.message_type) for one, other in reachable_fields([root]))
+        return [
+            f"{written.name}.{each.name}"
+            for written, read in (root, *filter(all, inner))
+            for each in written.fields
+            if (own := read.fields_by_number.get(each.number)) is None
+            or (own.name != each.name and own.type != each.type)
+        ]
 
     def _writer(self, schema: Schema) -> _Writer:
         from google.protobuf import message_factory
@@ -247,6 +260,8 @@ def _converter(field: Any) -> Callable[[Any], Any]:
 def _timestamp(value: Any) -> datetime.datetime:
     if not 0 <= value.nanos < 10**9:
         raise ValueError(f"a timestamp cannot have {value.nanos} nanoseconds")
+    if value.nanos % 1000:
+        ARE_CUT.set(True)
     return _EPOCH + datetime.timedelta(seconds=value.seconds, microseconds=value.nanos // 1000)
 
 

@@ -42,6 +42,11 @@ def test_strings_stay_strings_and_integers_keep_their_digits():
     assert read([json.dumps(row, indent=2), "{}", None]).to_pylist() == [row, *[dict.fromkeys(row)] * 2]
 
 
+def test_a_schema_id_before_an_object_is_skipped():
+    heads = [b"", b"\0\0\0\0{", b"\1" + b"{" * 16]
+    assert read([None, *(head + b'{"a": 1}' for head in heads)])["a"].to_pylist() == [None, 1, 1, 1]
+
+
 def test_types_grow_across_batches():
     table = read(
         ['{"n": 1, "inner": {}, "list": [], "never": null, "empty": {}}'],
@@ -114,6 +119,9 @@ def test_the_names_of_the_records_columns_are_reserved():
         (pa.decimal128(10, 2), '"100.00"', Decimal(100), [str(2**128 + 1)]),
         (pa.decimal128(38, 18), "0.123456789012345678", Decimal("0.123456789012345678"), [str(2**110)]),
         (pa.decimal128(38, 0), str(10**37), Decimal(10**37), ["0.5"]),
+        (pa.decimal64(10, 2), "19.90", Decimal("19.90"), [str(2**64 + 5), "184467440737095516.17"]),
+        (pa.decimal32(5, 0), "19", Decimal(19), [str(2**32 + 5), str(2**64 + 5)]),
+        (pa.decimal256(76, 0), str(10**75), Decimal(10**75), [str(2**256 + 5)]),
         (pa.uint64(), str(2**64 - 1), 2**64 - 1, ["-1", str(2**64)]),
         (pa.int8(), "5.0", 5, ["128", "0.5", '"5"', "5.0000000000000000001"]),
         (pa.float32(), "0.1", pa.scalar(0.1, pa.float32()).as_py(), ["16777217", "0.123456789012", "1e39"]),
