@@ -64,13 +64,15 @@ class Queries:
     def figures(self) -> Iterator[tuple[str, str]]:
         yield "Ten batches of 100 offsets on a backlog: fetched", self._fetched()
         yield "Planning on 50 partitions, caught up, `maxOffsetsPerTrigger`", self._planning(maxOffsetsPerTrigger=10**6)
+        yield "Stream of 300 MB, `maxOffsetsPerTrigger`: CPU time", self._backlog(maxOffsetsPerTrigger=32_768)
         if self._is_ours and self._setup.has_byte_limit:
+            yield "Stream of 300 MB, `maxBytesPerTrigger`: CPU time", self._backlog(maxBytesPerTrigger="64m")
             yield "Planning on 50 partitions, caught up, `maxBytesPerTrigger`", self._planning(maxBytesPerTrigger="8m")
         yield "Batch read of 300 MB: CPU time", self._cpu(lambda: discard(self._read(BACKLOG)))
         yield "Write of 1 million records of 100 B: CPU time", self._cpu(self._write)
         if self._is_ours:
             self._spark.conf.set(ARROW_BYTES, 2**31 - 1)
-            yield "The same without `arrow.maxBytesPerBatch`", self._cpu(self._write)
+            yield "Write without `arrow.maxBytesPerBatch`: CPU time", self._cpu(self._write)
             self._spark.conf.unset(ARROW_BYTES)
         first = {"endingOffsets": json.dumps({WRITTEN: dict.fromkeys(range(4), self._count() // 4)})}
         yield "Read of these records: CPU time", self._cpu(lambda: discard(self._read(WRITTEN, **first)))
@@ -96,10 +98,22 @@ class Queries:
             seconds.append(machine_cpu_seconds() - before)
         return f"{statistics.median(seconds[1:]):.2f} s"
 
-    def _start(self, write: Callable[[Any, int], None], **options: Any) -> Any:
+    def _stream(self, write: Callable[[Any], None], **options: Any) -> Any:
+        """Pass the first batches of a stream to `write`, and return the stopped query. Raises what makes it fail."""
+        is_done = threading.Event()
         records = self._spark.readStream.format(self._format).load(**self._server, **options)
-        checkpoint = tempfile.mkdtemp(dir=self._setup.folder)
-        return records.writeStream.foreachBatch(write).start(checkpointLocation=checkpoint)
+        writer = records.writeStream.foreachBatch(lambda rows, at: write(rows) if at < BATCHES else is_done.set())
+        query = writer.start(checkpointLocation=tempfile.mkdtemp(dir=self._setup.folder))
+        while not is_done.is_set():
+            query.awaitTermination(1)
+        query.stop()
+        return query
+
+    def _backlog(self, **limit: Any) -> str:
+        reader = self._spark.readStream.format(self._format).options(**self._server, startingOffsets="earliest")
+        writer = reader.load(subscribe=BACKLOG, **limit).writeStream.format("noop").trigger(availableNow=True)
+        folder = self._setup.folder
+        return self._cpu(lambda: writer.start(checkpointLocation=tempfile.mkdtemp(dir=folder)).awaitTermination())
 
     def _sent_bytes(self) -> float:
         with urllib.request.urlopen(self._setup.metrics_url, timeout=60) as response:
@@ -107,34 +121,15 @@ class Queries:
         return float(found[1]) if found else 0
 
     def _fetched(self) -> str:
-        totals, is_done = [self._sent_bytes()], threading.Event()
-
-        def write(rows: Any, batch: int) -> None:
-            if batch < BATCHES:
-                discard(rows)
-                totals.append(self._sent_bytes())
-            else:
-                is_done.set()
-
-        query = self._start(write, subscribe=BACKLOG, startingOffsets="earliest", maxOffsetsPerTrigger=100)
-        assert is_done.wait(300), query.exception()
-        query.stop()
-        return f"{(totals[-1] - totals[0]) / 1e6:.0f} MB"
+        before = self._sent_bytes()
+        self._stream(discard, subscribe=BACKLOG, startingOffsets="earliest", maxOffsetsPerTrigger=100)
+        return f"{(self._sent_bytes() - before) / 1e6:.0f} MB"
 
     def _planning(self, **limit: Any) -> str:
         """A thousand records arrive during each batch."""
-        is_done = threading.Event()
-
-        def write(rows: Any, batch: int) -> None:
-            if batch < BATCHES:
-                produce(self._setup.bootstrap, IDLE, 50, 1000, 200)
-            else:
-                is_done.set()
-
-        query = self._start(write, subscribe=IDLE, **limit)
-        assert is_done.wait(300), query.exception()
-        query.stop()
-        return f"{statistics.median(each.durationMs['latestOffset'] for each in query.recentProgress[2:]):.0f} ms"
+        query = self._stream(lambda _: produce(self._setup.bootstrap, IDLE, 50, 1000, 200), subscribe=IDLE, **limit)
+        batches = query.recentProgress[2:BATCHES]
+        return f"{statistics.median(each.durationMs['latestOffset'] for each in batches):.0f} ms"
 
 
 def main(setup: Setup) -> None:
@@ -148,11 +143,11 @@ def main(setup: Setup) -> None:
     }
     with SparkSession.builder.master("local[2]").config(map=settings).getOrCreate() as spark:
         register(spark)
-        found = [
-            (row, column, figure)
-            for column, format_ in setup.formats.items()
-            for row, figure in Queries(spark, setup, format_).figures()
-        ]
+        found = []
+        for column, format_ in setup.formats.items():
+            for row, figure in Queries(spark, setup, format_).figures():
+                print(f"{row}, {column}: {figure}", file=sys.stderr)
+                found.append((row, column, figure))
     print(json.dumps(found))
 
 

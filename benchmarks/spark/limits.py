@@ -21,6 +21,7 @@ from benchmarks.spark import limit_queries
 from benchmarks.spark.limit_queries import BACKLOG, IDLE, WRITTEN, machine_cpu_seconds, produce
 from benchmarks.spark.method import CONNECTOR, OURS, markdown, one_broker
 from odradek.dev.ports import free_ports
+from odradek.spark_jobs.driver.session import say
 from odradek.spark_jobs.jobs.target_topics import ensure_topics
 from tests.reference.kafka import cache_folder
 from tests.spark import connector
@@ -38,6 +39,7 @@ def earlier_tree() -> Path:
     tree = cache_folder().absolute() / f"release-{JOURNAL_RELEASE}"
 
     def build() -> None:
+        say(f"compiling the loops of {EARLIER}, which can take minutes")
         subprocess.run([sys.executable, "hatch_build.py"], cwd=source_of(JOURNAL_RELEASE, tree), check=True)
 
     return fetched_once(tree, build)
@@ -57,6 +59,7 @@ def archives(trees: Mapping[str, Path], bootstrap: str, folder: Path, rounds: in
             before, path = machine_cpu_seconds(), tempfile.mkdtemp(dir=folder)
             run_in(tree, "-m", "odradek", "spark", "archive", path, "--topics", BACKLOG, "-b", bootstrap)
             seconds[name].append(machine_cpu_seconds() - before)
+            say(f"`archive`, {name}: {seconds[name][-1]:.1f} s")
     return {name: f"{statistics.median(each):.1f} s" for name, each in seconds.items()}
 
 
@@ -70,6 +73,7 @@ def main() -> None:
     trees, (port,) = {TODAY: ROOT, EARLIER: earlier_tree()}, free_ports(1)
     figures: Figures = {}
     with one_broker({"odradek.http.port": str(port)}) as (bootstrap, folder):
+        say("filling the topic")
         ensure_topics({"kafka.bootstrap.servers": bootstrap}, {BACKLOG: 6, IDLE: 50, WRITTEN: 4}, {})
         produce(bootstrap, BACKLOG, 6, round(RECORDS * scale), RECORD_BYTES)
         if options.only != "queries":
