@@ -69,7 +69,7 @@ def await_rejoining(context: BrokerContext, scheduler: Scheduler, health: Health
     if context.config["odradek.http.port"] is not None:
         partitions, lag = context.replica_manager.partitions, context.replica_manager.fetchers.largest_lag
         rejoining = Rejoining(partitions, lag, context.metadata_cache, scheduler, context.clock)
-        health.catching_up = lambda: rejoining.problem
+        health.catching_up = rejoining.problem
         health.add_warning(OUTSIDE_ISRS, lambda: rejoining.warning)
         rejoining.review()
 

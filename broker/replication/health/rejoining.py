@@ -17,6 +17,7 @@ The broker waits only once. A replica that leaves its ISR later does not make it
 from __future__ import annotations
 
 import math
+import threading
 from collections import defaultdict
 from collections.abc import Callable
 from typing import Final
@@ -38,14 +39,13 @@ _UNTOLD: Final = "waiting for the controller"
 
 
 class Rejoining:
-    """Reviews the replicas until none is left outside its ISR. Any thread may read the attributes without a lock."""
+    """Reviews the replicas until none is left outside its ISR. Thread-safe; only `review` may block."""
 
     def __init__(
         self, partitions: Partitions, lag: Callable[[], float], cache: MetadataCache, scheduler: Scheduler, clock: Clock
     ) -> None:
         """`lag` gives the largest lag of this broker's followers."""
-        self.problem: str | None = "the controller has not described all partitions yet"
-        """Why the broker has to wait. Once it is None, it stays so."""
+        self._problem: str | None = "the controller has not described all partitions yet"
         self.warning: str | None = None
         """The replicas that have stayed outside their ISRs since the start, and for which the broker does not wait."""
         self._partitions = partitions
@@ -55,20 +55,32 @@ class Rejoining:
         self._scheduler = scheduler
         self._clock = clock
         self._left: list[TopicPartition] | None = None
+        self._is_slow = False
+        self._lock = threading.Lock()
+
+    def problem(self) -> str | None:
+        """Why the broker has to wait at this moment. Once it is None, it stays so."""
+        with self._lock:
+            self._update()
+            return self._problem
 
     def review(self) -> None:
-        """Update `problem` and `warning`, and have that repeated while a replica is left."""
+        """Look at the disks and the replicas, and have that repeated while a replica is left."""
+        self._is_slow = self._is_held_by_slow_disk()
+        self.problem()
+        if self._left != []:
+            self._scheduler.schedule_once("rejoining replicas", self.review, _REVIEW_MS)
+
+    def _update(self) -> None:
         if self._left is None and self._cache.is_complete:
             topics = self._cache.snapshot.topics
             self._left = [TopicPartition(name, number) for name in topics for number in topics[name]]
         if self._left is not None:
-            snapshot, is_slow = self._cache.snapshot, self._is_held_by_slow_disk()
+            snapshot, is_slow = self._cache.snapshot, self._is_slow
             reasons = {tp: reason for tp in self._left if (reason := self._why_outside(tp, snapshot, is_slow))}
-            awaited = {tp: why for tp, why in reasons.items() if self.problem and why in (_CATCHING_UP, _UNTOLD)}
+            awaited = {tp: why for tp, why in reasons.items() if self._problem and why in (_CATCHING_UP, _UNTOLD)}
             self.warning = _summary({tp: why for tp, why in reasons.items() if tp not in awaited})
-            self._left, self.problem = list(reasons), _summary(awaited)
-        if self._left != []:
-            self._scheduler.schedule_once("rejoining replicas", self.review, _REVIEW_MS)
+            self._left, self._problem = list(reasons), _summary(awaited)
 
     def _is_held_by_slow_disk(self) -> bool:
         """Whether a disk is slow, and the lag has stopped falling. Leaders hear only of the slowest disk."""
