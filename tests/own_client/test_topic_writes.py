@@ -209,7 +209,10 @@ def test_keys_that_cannot_be_read_at_once_are_awaited_or_warned_of(cluster, topi
         assert write_topic(frame, topic, cluster, key="id") == 30
 
 
-def test_ctrl_c_says_what_is_stored(cluster, topic, single_batches):
+def test_ctrl_c_says_what_is_stored(cluster, topic, single_batches, request):
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)  # a test runner in the background ignores it
+    request.addfinalizer(lambda: signal.signal(signal.SIGINT, before))
+
     def batches():
         yield pa.record_batch({"n": [1]})
         signal.raise_signal(signal.SIGINT)

@@ -115,6 +115,7 @@ SOURCES = {
     "odradek/cli/records/sender.py": 1,  # the first partition for records without a key
     "odradek/cli/remote/command.py": 1,  # the names of restored segments
     "odradek/cli/remote/recovery.py": 1,  # the names of the pages of a rebuilt manifest
+    "odradek/client/admin/origins.py": 1,  # the broker of a single attempt, so that a dead one does not fail them all
     "odradek/dev/ports.py": 1,
     "odradek/dev/faults/chaos.py": 1,
     "controller/zk/embedded/__main__.py": 1,

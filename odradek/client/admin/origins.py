@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final
 
@@ -18,6 +17,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import Incremen
 from odradek.network.protocol.origin_tags import Fate, Filling, Origin, TopicOrigin, TopicOrigins
 from odradek.network.protocol.replica_tags import carried, tags_of
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.platform.chance import SystemChance
 
 _TOPICS_PER_REQUEST: Final = 100
 _STATES: Final = {Fate.EXISTS: "filling", Fate.DELETED: "orphaned", Fate.RECREATED: "stale"}
@@ -41,7 +41,7 @@ def read_origins(client: ClusterClient, topics: Iterable[str], *, is_optional: b
     found: dict[str, Origin] = {}
     for part in _parts(TopicOrigin(topic=each) for each in topics):
         part.is_optional = is_optional
-        broker = random.choice(list(client.brokers()) or [-1]) if is_optional else None
+        broker = SystemChance().choice(list(client.brokers()) or [-1]) if is_optional else None
         answers = _ask(client, broker, part)
         if answers is None:
             break
