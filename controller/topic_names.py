@@ -1,4 +1,4 @@
-"""Which topic names are legal, which collide, and which belong to the coordinators' internal topics."""
+"""Which topic names are legal, which collide, and which belong to the coordinators or to Kafka Streams."""
 
 from __future__ import annotations
 
@@ -35,6 +35,11 @@ def check_topic_name(topic: str) -> None:
     fault = topic_name_fault(topic)
     if fault is not None:
         raise ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"Topic name is invalid: {fault}")
+
+
+def is_repartition(name: str) -> bool:
+    """Return whether Kafka Streams deletes a topic's records as soon as it has processed them."""
+    return name.endswith("-repartition")
 
 
 def can_collide(topic: str) -> bool:

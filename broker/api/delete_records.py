@@ -17,7 +17,7 @@ from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.groups import partitions_of
 from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.client.admin.special_topics import is_repartition
+from odradek.controller.topic_names import is_repartition
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode

@@ -45,7 +45,7 @@ BELOW: dict[str, tuple[str, ...]] = {
     "broker": (*_LIBRARIES, "controller"),
     "odradek.cluster_file": _LIBRARIES,
     "odradek.frames": _LIBRARIES,
-    "odradek.copying": (*_LIBRARIES, "odradek.cluster_file"),
+    "odradek.copying": (*_LIBRARIES, "controller.topic_names", "odradek.cluster_file"),
     "odradek.remote_restore": (*_LIBRARIES, "odradek.copying"),
     "spark_jobs": (*_LIBRARIES, "odradek.cluster_file", "odradek.copying", "odradek.frames"),
     "odradek.registry": _LIBRARIES,

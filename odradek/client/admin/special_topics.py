@@ -1,15 +1,10 @@
-"""Topics whose names say what they are for."""
+"""The names of the topics that keep a topic's records while it is copied afresh."""
 
 from __future__ import annotations
 
 import re
 
 _LONGEST_NAME = 249
-
-
-def is_repartition(name: str) -> bool:
-    """Return whether Kafka Streams deletes a topic's records as soon as it has processed them."""
-    return name.endswith("-repartition")
 
 
 def saved_name(name: str, topic_id: bytes) -> str:

@@ -6,7 +6,7 @@ import math
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
-from odradek.client.admin.special_topics import is_repartition
+from odradek.controller.topic_names import is_repartition
 from odradek.copying.backup.catalog import RunEntry
 from odradek.copying.backup.runs import SCHEMAS, SavedPartition, SavedRun, SavedTopic
 from odradek.copying.settings import RETENTION_BYTES, RETENTION_MS, TopicSettings

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import zip_longest
 
-from odradek.client.admin.special_topics import is_repartition
 from odradek.client.placement.machines import named
 from odradek.cluster_file.edits import Drift, Phase
 from odradek.cluster_file.model import TopicSpec
 from odradek.cluster_file.sections.configs import ConfigEdit, shown
 from odradek.cluster_file.sections.topics import TopicCreation
+from odradek.controller.topic_names import is_repartition
 from odradek.copying.inventory.model import Inventory, TopicState
 from odradek.copying.inventory.plan import Plan, Request, Standing
 from odradek.copying.inventory.topic_settings import settings_to_set
