@@ -1,4 +1,4 @@
-"""The README's performance table is derived from the tables of the performance page, so the two cannot disagree."""
+"""The README's performance tables are derived from those of the performance page, so the two cannot disagree."""
 
 import re
 
@@ -7,6 +7,11 @@ from tests.support.paths import ROOT
 README = ROOT / "README.md"
 PAGE = ROOT / "docs" / "performance" / "README.md"
 _KAFKA = "Kafka 3.9.1"
+_SQUARE_HEAD = (
+    "Median rate on three brokers that sync, with the client's defaults",
+    "Relative to Kafka with `flush.messages=1`",
+    "Relative to Kafka's defaults, which do not sync",
+)
 
 
 def table(page, heading):
@@ -35,12 +40,9 @@ def _durable_writes(page, where):
     return name, *_median_and_worst(page, f"Synced writes on {where}", "Ratio"), "1"
 
 
-def _default_producers(page):
-    kafkas = {"syncing": "Kafka with `flush.messages=1`", "defaults": "Kafka's defaults, which do not sync"}
-    for client in ("Java", "librdkafka"):
-        for column, kafka in kafkas.items():
-            name = f"Median rate of a default {client} producer on three brokers that sync, relative to {kafka}"
-            yield name, *_median_and_worst(page, "Default producers", f"{client}, {column}"), "1"
+def _default_producer(page, client):
+    cells = (_median_and_worst(page, "Default producers", f"{client}, {kafka}") for kafka in ("syncing", "defaults"))
+    return f"{client} producer", *(f"{median} (worst {worst})" for median, worst in cells)
 
 
 def _throughput(page):
@@ -64,17 +66,23 @@ def _memory(page):
     return "Memory of a broker in all workloads", whole["Odradek"], "", theirs
 
 
+def _markdown(head, rows):
+    lines = [f"| {' | '.join(row)} |\n" for row in (head, *rows)]
+    return "".join([lines[0], "|---|" + "--:|" * (len(head) - 1) + "\n", *lines[1:]])
+
+
 def headline(page):
+    """Return the default producers as a square of client by Kafka's setting, and a table of the other figures."""
+    square = _markdown(_SQUARE_HEAD, (_default_producer(page, client) for client in ("Java", "librdkafka")))
     durable = (_durable_writes(page, where) for where in ("three brokers", "one broker"))
-    rows = (*_default_producers(page), *durable, _throughput(page), _latency(page), _memory(page))
-    head = f"| | Odradek | Its worst case | {_KAFKA} |\n|---|--:|--:|--:|\n"
-    return head + "".join(f"| {' | '.join(row)} |\n" for row in rows)
+    others = (*durable, _throughput(page), _latency(page), _memory(page))
+    return square + "\n" + _markdown(("", "Odradek", "Its worst case", _KAFKA), others)
 
 
 def current_readme():
-    """Return the text of `README` with a current table."""
+    """Return the text of `README` with current tables."""
     current = headline(PAGE.read_text(encoding="utf-8"))
-    pattern = r"(## Performance\n\n(?:.+\n)+\n)(?:\|.*\n)+"
+    pattern = r"(## Performance\n\n(?:.+\n)+\n)(?:\|.*\n)+\n(?:\|.*\n)+"
     text, found = re.subn(pattern, lambda match: match[1] + current, README.read_text(encoding="utf-8"))
-    assert found == 1, f"{README} has no performance table"
+    assert found == 1, f"{README} lacks the performance tables"
     return text

@@ -29,8 +29,13 @@ def test_default_producers_come_first_and_each_rate_stands_beside_its_worst_case
         "# Default producers\n| | Java, syncing | Java, defaults | librdkafka, syncing | librdkafka, defaults |\n"
         "|---|\n| Median | 8 | 6 | 4 | 2 |\n| Worst | 7 | 5 | 3 | 0.1 |\n"
     )
-    java, _, _, last, three, one, unsynced = headline(producers + rates + PUBLISHED).splitlines()[2:9]
-    assert (java.endswith("| 8 | 7 | 1 |"), last.endswith("| 2 | 0.1 | 1 |")) == (True, True)
+    square, others = headline(producers + rates + PUBLISHED).split("\n\n")
+    assert re.search(r"flush.messages=1` \| .* defaults, which do not sync \|$", square.splitlines()[0])
+    assert square.splitlines()[2:] == [
+        "| Java producer | 8 (worst 7) | 6 (worst 5) |",
+        "| librdkafka producer | 4 (worst 3) | 2 (worst 0.1) |",
+    ]
+    three, one, unsynced = others.splitlines()[2:5]
     assert three.endswith("| 2.2 | 0.9 | 1 |")
     assert one.endswith("| 1.2 | 0.4 | 1 |")
     assert unsynced.endswith("| 0.7 | 0.3 | 1 |")
