@@ -7,10 +7,12 @@ import pytest
 from tests.operations.hosts import CLONE, running_site
 from tests.operations.installed_cluster import InstalledCluster
 from tests.operations.pages import page_text
+from tests.support.paths import ROOT
 from tests.support.platforms import linux_only
 from tests.support.releases import RELEASES, ROLLING_RELEASES, SESSIONS_RELEASE, source_of
 
 KEPT = "sha256sum /etc/odradek/*.{properties,pem} /etc/zookeeper/*.{cfg,pem} /var/lib/zookeeper/myid"
+(SHORTER_TIMEOUTS,) = re.findall(r"(?s)\n### Shortening the timeouts\n(.*?)\n##", (ROOT / "CHANGELOG.md").read_text())
 
 
 def last_values(host, file):
@@ -67,7 +69,7 @@ def test_upgrading(tmp_path, commit, install):
                 for unit in ("odradek@", "zookeeper", "zookeeper-backup"):  # the operator installs the others by choice
                     host.shell(f"cmp $FILES/{unit}.service /etc/systemd/system/{unit}.service")
             if commit == SESSIONS_RELEASE:
-                cluster.follow(page_text("upgrading.md", "Shortening"))
+                cluster.follow(SHORTER_TIMEOUTS)
             for host in hosts:
                 assert last_values(host, "/etc/zookeeper/zoo.cfg") == last_values(host, "$FILES/zoo.cfg") != {}
                 assert last_values(host, "/etc/odradek/$ID.properties") == last_values(host, "$FILES/server.properties")

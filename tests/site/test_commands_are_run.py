@@ -14,6 +14,7 @@ STANDBY = "tests/cluster/test_standby_pages.py::test_"
 SECURITY = "tests/operations/test_security_page.py::test_from_nothing_to_scram"
 
 RUN = {
+    "CHANGELOG.md": "tests/operations/test_upgrading.py::test_upgrading",
     "docs/monitoring/health.md": "tests/cluster/test_zookeeper_health.py::test_the_command_of_the_manual",
     "docs/monitoring/clients.md": "tests/cluster/test_on_call.py::test_who_is_filling_the_disk",
     "docs/monitoring/client-telemetry.md": REFERENCE,
