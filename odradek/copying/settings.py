@@ -7,10 +7,10 @@ from typing import Any, NamedTuple
 
 from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, alter_configs, describe_configs
 from odradek.client.admin.origins import is_odradek
+from odradek.client.admin.topics import new_topic, try_topics
 from odradek.cluster_file.translation import CONTENT_DEFAULTS, translated
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
 POLICY, RETENTION_MS, RETENTION_BYTES = "cleanup.policy", "retention.ms", "retention.bytes"
 SIZE_LIMIT, TIMESTAMP_TYPE = "max.message.bytes", "message.timestamp.type"
@@ -30,7 +30,6 @@ _OF_THE_CLUSTER = (
 )
 _OF_TIERING = ("remote.", "local.retention.")
 _OF_THE_TOPIC = 1  # the source of a config
-_TIMEOUT_MS = 60_000
 _TOPICS_PER_REQUEST = 250
 
 
@@ -133,9 +132,7 @@ class Defaults(NamedTuple):
 
 def default_settings(client: ClusterClient, topic: str) -> Defaults:
     """Return what a new topic of this name would inherit; nothing if it exists, or if the login may not know."""
-    trial = CreatableTopic(name=topic, num_partitions=1, replication_factor=1)
-    request = CreateTopicsRequest(topics=[trial], timeout_ms=_TIMEOUT_MS, validate_only=True)
-    (result,) = client.call_controller(request).topics
+    (result,) = try_topics(client, [new_topic(topic, 1, 1)])
     configs = result.configs or ()
     is_built_in = any(each.name == RETENTION_MS and each.config_source == DEFAULT_CONFIG for each in configs)
     return Defaults(TopicSettings.of(configs).inherited, is_built_in)

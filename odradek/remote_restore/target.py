@@ -12,7 +12,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, alter_configs, describe_configs
-from odradek.client.admin.topics import create_topic
+from odradek.client.admin.log_dirs import describe_log_dirs
+from odradek.client.admin.topics import create_topic, new_topic, try_topics
 from odradek.client.errors import CommandError
 from odradek.client.groups.offsets import list_offsets
 from odradek.client.offsets import EARLIEST, LATEST
@@ -25,11 +26,9 @@ from odradek.log.remote.store.opening import SETTING
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
-from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.remote_restore.copying import is_copy
 from odradek.remote_restore.sources import Source
-from odradek.timer.clock import pause
+from odradek.timer.polling import wait_until
 
 TIERED = "remote.storage.enable"
 _NO_BATCHES = "0"
@@ -58,7 +57,7 @@ class Target:
 
     def store_url(self) -> str:
         """The brokers' setting, which DescribeConfigs does not list; empty without `Describe` on the cluster."""
-        return str(self.client.call_any(DescribeLogDirsRequest(topics=[], include_tiers=True)).remote_store)
+        return describe_log_dirs(self.client, None, [], include_tiers=True).remote_store
 
     def _configs(self) -> list[Any]:
         (result,) = describe_configs(self.client, TOPIC_RESOURCE, [self.name])
@@ -83,13 +82,8 @@ class Target:
         if exists:
             check_code(*alter_configs(self.client, TOPIC_RESOURCE, self.name, configs.items(), validate_only=True))
         else:
-            topic = CreatableTopic(
-                name=self.name,
-                num_partitions=len(source.partitions),
-                replication_factor=replication_factor,
-                configs=[CreatableTopicConfig(name=key, value=value) for key, value in configs.items()],
-            )
-            (result,) = self.client.call_controller(CreateTopicsRequest(topics=[topic], validate_only=True)).topics
+            topic = new_topic(self.name, len(source.partitions), replication_factor, configs.items())
+            (result,) = try_topics(self.client, [topic])
             check_code(result.error_code, result.error_message)
             present = result.configs or []
         chosen = {each.name: each.value for each in present if each.config_source != DEFAULT_CONFIG}
@@ -168,12 +162,8 @@ class Target:
         check_code(*alter_configs(self.client, TOPIC_RESOURCE, self.name, changes.items()), self.name)
 
     def _wait(self, is_done: Callable[[], bool], problem: str) -> None:
-        clock = self.client.clock
-        deadline = clock.monotonic_ms() + self.timeout_ms
-        while not is_done():
-            if clock.monotonic_ms() >= deadline:
-                raise CommandError(f"{self.name}: {problem}; run the command again to continue")
-            pause(clock, _POLL_MS)
+        if not wait_until(is_done, self.client.clock, self.timeout_ms, _POLL_MS):
+            raise CommandError(f"{self.name}: {problem}; run the command again to continue")
 
 
 @contextmanager

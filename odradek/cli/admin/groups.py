@@ -18,7 +18,6 @@ from odradek.cli.admin.group_offsets_csv import (
     within_logs,
 )
 from odradek.cli.connection.client import bootstrap_option, cluster
-from odradek.cli.replicas.reassignment_files import by_topic
 from odradek.cli.terminal.output import is_for_people, note, prefer, rows, say, warn
 from odradek.cli.terminal.table import escaped
 from odradek.client.cures import describe
@@ -41,7 +40,7 @@ from odradek.client.groups.share_offsets import set_start_offsets
 from odradek.client.groups.view import SHARE, GroupView, view
 from odradek.client.offsets import EARLIEST
 from odradek.client.refusals import check_code
-from odradek.log.topic_partition import TopicPartition
+from odradek.log.topic_partition import TopicPartition, by_topic
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
 from odradek.network.client.group_offsets import delete_group
 from odradek.network.protocol.errors import ErrorCode

@@ -12,7 +12,6 @@ from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.connection.presence import check_targets, no_topics
 from odradek.cli.replicas.factor_changes import FactorChanger
 from odradek.cli.replicas.reassign import ignore_space_option, throttle_option
-from odradek.cli.replicas.reassignment_files import by_topic
 from odradek.cli.terminal.output import say, warn
 from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, alter_configs, config_value, describe_configs
 from odradek.client.admin.origins import refusing_topics
@@ -22,7 +21,7 @@ from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.placement.replicas import Ongoing, ongoing
 from odradek.client.refusals import check_code
-from odradek.log.topic_partition import TopicPartition
+from odradek.log.topic_partition import TopicPartition, by_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata, TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode

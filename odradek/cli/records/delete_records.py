@@ -7,14 +7,14 @@ import re
 import click
 
 from odradek.cli.connection.client import bootstrap_option, cluster
-from odradek.cli.replicas.reassignment_files import by_topic, read_offsets
+from odradek.cli.replicas.reassignment_files import read_offsets
 from odradek.cli.replicas.reassignments import current_replicas
 from odradek.cli.terminal.output import note, rows
 from odradek.client.cures import describe, out_of_range
 from odradek.client.errors import CommandError
 from odradek.client.groups.offsets import list_offsets
 from odradek.client.offsets import EARLIEST, LATEST
-from odradek.log.topic_partition import TopicPartition
+from odradek.log.topic_partition import TopicPartition, by_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.delete_records import (

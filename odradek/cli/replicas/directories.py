@@ -7,10 +7,10 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from odradek.cli.replicas.reassignment_files import ANY_DIRECTORY, Reassignment, by_topic
+from odradek.cli.replicas.reassignment_files import ANY_DIRECTORY, Reassignment
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
-from odradek.log.topic_partition import TopicPartition
+from odradek.log.topic_partition import TopicPartition, by_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_replica_log_dirs import (

@@ -6,13 +6,13 @@ import click
 
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.connection.lost_responses import is_outcome_unknown
-from odradek.cli.replicas.reassignment_files import by_topic, names, read_partitions
+from odradek.cli.replicas.reassignment_files import names, read_partitions
 from odradek.cli.terminal.option_types import MAX_TIMEOUT_MS, Milliseconds
 from odradek.cli.terminal.output import say
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
-from odradek.log.topic_partition import TopicPartition
+from odradek.log.topic_partition import TopicPartition, by_topic
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 
-from odradek.cli.replicas.reassignment_files import by_topic, names
+from odradek.cli.replicas.reassignment_files import names
 from odradek.cli.replicas.sizes import Sizes, sizes_on
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.placement.replicas import SETTLE_MS, TIMEOUT_MS, Replicas, ongoing, replicas_of
 from odradek.client.refusals import check_code
-from odradek.log.topic_partition import TopicPartition
+from odradek.log.topic_partition import TopicPartition, by_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.alter_partition_reassignments import (

@@ -7,8 +7,7 @@ from typing import Any
 
 import click
 
-from odradek.cli.replicas.reassignment_files import by_topic
-from odradek.log.topic_partition import TopicPartition
+from odradek.log.topic_partition import TopicPartition, by_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest

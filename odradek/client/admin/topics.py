@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.cluster_metadata import TopicMetadata
+from odradek.network.client.cluster_metadata import ClusterMetadata, TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
@@ -16,7 +16,7 @@ from odradek.reporting.plurals import counted
 from odradek.timer.clock import Clock, pause
 
 if TYPE_CHECKING:
-    from odradek.network.protocol.messages.create_topics import CreatableTopic
+    from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicResult
 
 REGISTRY_TOPICS = ("_schemas", "_schemas-highest-ids")
 """A schema registry creates these itself."""
@@ -58,7 +58,7 @@ def new_topic(
     name: str,
     partitions: int,
     replication_factor: int,
-    configs: Iterable[tuple[str, str]],
+    configs: Iterable[tuple[str, str]] = (),
     replicas: Sequence[list[int]] = (),
 ) -> CreatableTopic:
     """A topic for `create_topics`, with the arguments of `create_topic`."""
@@ -91,6 +91,13 @@ def create_topics(
         )
 
     return _within_quota(client, [each.name for each in topics], request, lambda response: response.topics)
+
+
+def try_topics(client: ClusterClient, topics: list[CreatableTopic]) -> list[CreatableTopicResult]:
+    """Ask what creating these topics would give, with their errors and configs. Nothing is created."""
+    from odradek.network.protocol.messages.create_topics import CreateTopicsRequest
+
+    return list(client.call_controller(CreateTopicsRequest(topics=topics, validate_only=True)).topics)
 
 
 def add_partitions(client: ClusterClient, name: str, count: int, timeout_ms: int = 30_000) -> None:
@@ -154,10 +161,7 @@ def default_replicas(client: ClusterClient, name: str) -> tuple[int, bool]:
 
     The second value says whether they are known to leave its `min.insync.replicas` unset.
     """
-    from odradek.network.protocol.messages import create_topics as messages
-
-    topic = messages.CreatableTopic(name=name, num_partitions=1, replication_factor=BROKER_DEFAULT)
-    (result,) = client.call_controller(messages.CreateTopicsRequest(topics=[topic], validate_only=True)).topics
+    (result,) = try_topics(client, [new_topic(name, 1, BROKER_DEFAULT)])
     is_unset = any(it.name == "min.insync.replicas" and it.config_source == _UNSET for it in result.configs or ())
     return BROKER_DEFAULT if result.error_code else int(result.replication_factor), is_unset
 
@@ -199,6 +203,12 @@ def missing_partitions(
         if not gone or clock.monotonic_ms() >= deadline:
             return gone
         pause(clock, _BACKOFF_MS)
+
+
+def topics_seen(call: Callable[[Request], Any], names: Iterable[str] | None) -> dict[str, TopicMetadata]:
+    """The metadata of these topics, or of all, according to the broker that `call` reaches. It creates none."""
+    asked = None if names is None else [MetadataRequestTopic(name=name) for name in names]
+    return ClusterMetadata.of(call(MetadataRequest(topics=asked, allow_auto_topic_creation=False))).topics
 
 
 def described_topics(

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from functools import partial
 from itertools import chain, repeat
 
 from odradek.client.admin.origins import read_origins
+from odradek.client.admin.records import delete_records
 from odradek.client.admin.topics import described_topics
 from odradek.client.routing import Failure, is_retriable, note_wait
 from odradek.copying.copier.appender import PieceAppender, by_leader, refusal_text
@@ -20,7 +22,6 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages import delete_records
 from odradek.network.protocol.origin_tags import Filling, Origin
 from odradek.network.socket_wrappers import AuthenticationFailed
 from odradek.timer.clock import Clock, pause
@@ -187,20 +188,10 @@ def _delete_records(
     client: ClusterClient, leader: int, starts: Mapping[TopicPartition, int]
 ) -> dict[TopicPartition, Failure]:
     """Ask one leader, and return the partitions whose starts it has not moved."""
-    topics: dict[str, list[delete_records.DeleteRecordsPartition]] = {}
-    for (name, number), start in starts.items():
-        topics.setdefault(name, []).append(delete_records.DeleteRecordsPartition(partition_index=number, offset=start))
-    listed = [delete_records.DeleteRecordsTopic(name=name, partitions=own) for name, own in topics.items()]
-    request = delete_records.DeleteRecordsRequest(topics=listed, timeout_ms=client.request_timeout_ms // 2)
     try:
-        response = client.call_broker(leader, request)
+        results = delete_records(partial(client.call_broker, leader), starts, client.request_timeout_ms // 2)
     except AuthenticationFailed:
         raise
     except (OSError, ApiError) as error:
         return dict.fromkeys(starts, error)
-    return {
-        TopicPartition(topic.name, each.partition_index): ApiError(ErrorCode.of(each.error_code))
-        for topic in response.topics
-        for each in topic.partitions
-        if each.error_code
-    }
+    return {partition: ApiError(ErrorCode.of(it.error_code)) for partition, it in results.items() if it.error_code}

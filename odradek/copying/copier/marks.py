@@ -8,12 +8,13 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from itertools import starmap, zip_longest
 from typing import NamedTuple
 
 from odradek.client.admin.open_transactions import name_holders
 from odradek.client.admin.origins import read_origins, settled_ends, write_origins
-from odradek.client.admin.topics import delete_topics
+from odradek.client.admin.topics import delete_topics, topics_seen
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.copying.copier.appender import PieceAppender
@@ -22,13 +23,11 @@ from odradek.copying.offsets import HIGH_WATERMARK, STABLE_END, failure_text, of
 from odradek.log.records.stored_checks import gap_batch
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.cluster_metadata import ClusterMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.origin_tags import Ancestor, Closed, Filling, Gapped, Opened, Origin, Original
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.reporting.plurals import first_few
-from odradek.timer.clock import pause
+from odradek.timer.polling import wait_until
 
 _MOST_ANCESTORS = 8
 _POLL_MS = 50
@@ -143,18 +142,19 @@ def closing_topics(
 
 def delete_copy(client: ClusterClient, name: str) -> None:
     """Delete a topic in order to copy it afresh, and wait until no broker lists it."""
-    timeout_ms, clock = client.failover_timeout_ms, client.clock
     ((code, message),) = delete_topics(client, [name], client.request_timeout_ms // 2)
     if code not in (ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.REQUEST_TIMED_OUT):
         reason = describe(code, message)
         raise CommandError(f"cannot delete topic {name} on the target in order to copy it afresh: {reason}")
-    deadline = clock.monotonic_ms() + timeout_ms
-    question = MetadataRequest(topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=False)
-    for broker in client.metadata([]).brokers:
-        while ClusterMetadata.of(client.call_broker(broker, question)).topics[name].partitions:
-            if clock.monotonic_ms() >= deadline:
-                raise CommandError(f"broker {broker} of the target still lists the deleted topic {name}")
-            pause(clock, client.retry_backoff_ms)
+    listing = list(client.metadata([]).brokers)
+
+    def is_gone() -> bool:
+        while listing and not topics_seen(partial(client.call_broker, listing[0]), [name])[name].partitions:
+            del listing[0]
+        return not listing
+
+    if not wait_until(is_gone, client.clock, client.failover_timeout_ms, client.retry_backoff_ms):
+        raise CommandError(f"broker {listing[0]} of the target still lists the deleted topic {name}")
     client.forget_topics([name])
 
 
@@ -170,11 +170,14 @@ def _with_records(client: ClusterClient, names: Iterable[str]) -> dict[str, str]
 
 
 def _await_transactions(client: ClusterClient, partitions: Iterable[TopicPartition], wait_ms: int) -> None:
-    deadline, waiting = client.clock.monotonic_ms() + wait_ms, set(partitions)
-    while waiting and (waiting := waiting - settled_ends(client, waiting).keys()):
-        if client.clock.monotonic_ms() >= deadline:
-            stable, written = (offsets_at(client, waiting, each, 0).found for each in (STABLE_END, HIGH_WATERMARK))
-            holders = name_holders(client, {each: end for each, end in stable.items() if end < written.get(each, 0)})
-            reason = first_few(holders, separator="; ") or f"the replicas of {first_few(sorted(waiting))} are behind"
-            raise CommandError(f"closing the topics was given up after {wait_ms} ms, since {reason}")
-        pause(client.clock, _POLL_MS)
+    waiting = set(partitions)
+
+    def have_ended() -> bool:
+        waiting.difference_update(settled_ends(client, waiting))
+        return not waiting
+
+    if waiting and not wait_until(have_ended, client.clock, wait_ms, _POLL_MS):
+        stable, written = (offsets_at(client, waiting, each, 0).found for each in (STABLE_END, HIGH_WATERMARK))
+        holders = name_holders(client, {each: end for each, end in stable.items() if end < written.get(each, 0)})
+        reason = first_few(holders, separator="; ") or f"the replicas of {first_few(sorted(waiting))} are behind"
+        raise CommandError(f"closing the topics was given up after {wait_ms} ms, since {reason}")

@@ -7,6 +7,8 @@ from contextlib import suppress
 from dataclasses import replace
 
 from odradek.client.admin.acls import acl_filter, list_acls
+from odradek.client.admin.features import read_features
+from odradek.client.admin.log_dirs import describe_log_dirs, largest_replicas, replica_sizes
 from odradek.client.admin.origins import read_origins
 from odradek.client.admin.topics import REGISTRY_TOPICS, described_topics
 from odradek.client.cures import describe
@@ -24,8 +26,6 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
-from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.list_groups import ListedGroup
 from odradek.network.protocol.origin_tags import ORIGINAL
 from odradek.reporting.plurals import counted
@@ -145,10 +145,9 @@ def as_target(inventory: Inventory, client: ClusterClient, wanted: Collection[st
     placed = {broker for it in metadata.topics.values() for each in it.partitions.values() for broker in each.replicas}
     missing = min(set(wanted).difference(inventory.names), default=f"{min(wanted, default='')[:200]}.defaults")
     defaults = default_settings(client, missing)
-    versions = client.call_any(ApiVersionsRequest(client_software_name="odradek", client_software_version="1"))
     return replace(
         inventory,
-        features={each.name for each in versions.finalized_features},
+        features=set(read_features(client.call_any).enabled),
         capacity=Capacity(machine_count(client), sorted(placed - metadata.brokers.keys()), defaults),
         unread_topics={name: text for name, text in inventory.unread_topics.items() if name in inventory.names},
     )
@@ -200,12 +199,11 @@ def _has_authorizer(client: ClusterClient) -> bool:
 
 def _log_sizes(client: ClusterClient) -> dict[str, dict[int, int]]:
     """Return the size of each partition's largest replica, as far as the brokers tell."""
-    sizes: dict[str, dict[int, int]] = {}
+    of_brokers = []
     for broker in client.brokers():
         with suppress(ApiError, OSError, UnsupportedVersion):
-            directories = client.call_broker(broker, DescribeLogDirsRequest(topics=None)).results
-            for topic in (each for directory in directories for each in directory.topics if each.partitions):
-                own = sizes.setdefault(topic.name, {})
-                for each in topic.partitions:
-                    own[each.partition_index] = max(each.partition_size, own.get(each.partition_index, 0))
+            of_brokers.append(replica_sizes(describe_log_dirs(client, broker)))
+    sizes: dict[str, dict[int, int]] = {}
+    for (topic, number), size in largest_replicas(of_brokers).items():
+        sizes.setdefault(topic, {})[number] = size
     return sizes
