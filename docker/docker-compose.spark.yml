@@ -1,7 +1,7 @@
 # On top of docker-compose.yml: a container that runs one job of spark_jobs against the cluster and ends.
 #   docker compose -f docker-compose.yml -f docker-compose.spark.yml run --rm spark topic-report --help
 # The job's working directory is the volume spark-output; SPARK_OUTPUT names another volume or a folder of the host.
-# Other users get no access to the results, so let such a folder pass on your group: chmod g+s FOLDER.
+# Other users get no access to the output, so let such a folder pass on your group: chmod g+s FOLDER.
 services:
   spark:
     image: ${SPARK_IMAGE}:${ODRADEK_VERSION}
