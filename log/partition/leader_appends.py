@@ -110,7 +110,11 @@ class Run:
 
 
 class LedLog(Protocol):
-    """What the checks of a leader's append need of a `PartitionLog`."""
+    """What the checks of a leader's append need of a `PartitionLog`, whose module imports this one.
+
+    A write calls `make_room` in the middle of its loop, because only a checked batch shows whether the segment must
+    roll, and the roll must come before that batch's producer is checked.
+    """
 
     access: LogAccess
     local: LocalLog
@@ -147,7 +151,11 @@ class _ProducerChanges:
 
 
 class LeaderWrite(SharedWrite):
-    """Takes the batches of a run that can share one write to its log."""
+    """Takes the batches of a run that can share one write to its log.
+
+    It has no `__init__`, so that creating one runs only the compiled one of `SharedWrite`. Its creator,
+    `PartitionLog._write_leading`, must therefore assign the four attributes below.
+    """
 
     __slots__ = ("changes", "leader_epoch", "log", "run")
 

@@ -118,12 +118,16 @@ class PartitionLog:
             run.end_offset = self.local.end.message_offset
 
     def _write_leading(self, run: Run, batches: Iterator[Sent], leader_epoch: int) -> Sent | None:
-        """Write the first batch, and those after it that can share its write. Returns the next, which it has taken."""
+        """Write the first batch, together with the following ones that can share its write.
+
+        Returns the first batch that could not, which is already out of `batches`, or None if there is none left.
+        """
         local = self.local
         first, segment = local.end[0], local.segments.active
         epoch, max_size, latest, last_indexable = segment.window
         room = max_size - segment.records.size if epoch == leader_epoch else -1
         write = LeaderWrite(self.producers, first, room, latest, last_indexable)
+        # Assigned here, because an `__init__` in Python would cost each write a call beside the compiled one.
         write.log, write.run, write.leader_epoch, write.changes = self, run, leader_epoch, None
         following: Sent | None = write.take(batches, run.offsets)  # checks producers, and may call `make_room`
         if write.batches:
