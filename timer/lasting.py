@@ -59,5 +59,5 @@ class Lasting(Generic[K]):
         return [each for each in subjects if self.is_new(each, lasted_ms=lasted_ms)]
 
     def end(self, subject: K) -> None:
-        """Forget the subject's condition, so that the next one must last anew."""
+        """Forget the subject's condition, so that the next one must last for the whole time again."""
         self._conditions.pop(subject, None)

@@ -67,7 +67,7 @@ class DelayedOperation(TimerTask):
         """Called after `on_complete` if it was the timeout that completed the operation."""
 
     def safe_try_complete(self) -> bool:
-        """An exclusive `try_complete`. False also if another thread is checking, which then looks once more."""
+        """An exclusive `try_complete`. Also False if another thread is checking, which then looks once more."""
         lock = self.lock
         if lock is not None:
             with lock:

@@ -33,7 +33,7 @@ class Proposed:
 
 
 class ListenerValues:
-    """Typed values by the names of broker keys, read anew at each question: dynamic changes show."""
+    """Typed values by the names of broker keys, read again at each question: dynamic changes show."""
 
     def __init__(self, config: Levels, listener: str) -> None:
         self._config = config

@@ -145,7 +145,7 @@ class Part:
         return self.together()[self.place]
 
     def is_like(self, other: object) -> bool:
-        """Whether it reads the same: those of a family are made anew whenever they are asked for."""
+        """Whether it reads the same: those of a family are recreated whenever they are asked for."""
         return isinstance(other, Part) and self.place == other.place and self.together == other.together
 
 

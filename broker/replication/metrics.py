@@ -20,7 +20,7 @@ _PENDING_BOUND = 1024
 _FIRST = itemgetter(0)
 _SERVER = "kafka.server"
 _TOPIC = "BrokerTopicMetrics"
-# What FailedProduceRequestsPerSec leaves out: the producer, or the cluster, mends it; as in Kafka.
+# What FailedProduceRequestsPerSec leaves out: the producer, or the cluster, fixes it; as in Kafka.
 _NO_FAILURE = frozenset(
     {
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,

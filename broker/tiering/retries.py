@@ -42,7 +42,7 @@ class Retries:
             self._failures, self._fruitless, self.problem = 0, 0, None
 
     def progressed(self) -> None:
-        """Note that the attempt has done work that it keeps, so that the backoff begins anew if it fails."""
+        """Note that the attempt has done work that it keeps, so that the backoff starts over if it fails."""
         self._fruitless = 0
 
     @property

@@ -25,7 +25,7 @@ class ReadAhead:
 
     The first read of one of the `paths` fetches them all, and no other read is sent twice. Only the first `Sync` is
     sent, so a read after it sees the writes that were complete before the portion began. A write is passed on, and its
-    znodes are read anew afterwards.
+    znodes are read again afterwards.
     """
 
     def __init__(self, session: Session, paths: Iterable[str]) -> None:

@@ -1,6 +1,6 @@
 """One job that is run again whenever something may have changed: watches and new sessions ask, a worker runs it.
 
-However often it is asked for while it runs or waits, one more run follows: each run looks at everything anew.
+However often it is asked for while it runs or waits, one more run follows: each run looks at everything again.
 """
 
 from __future__ import annotations

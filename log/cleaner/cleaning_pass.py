@@ -111,7 +111,7 @@ class Cleaner:
         seal_segment(log.access, target, is_cleaned=True)
 
     def _split(self, log: PartitionLog, end: int, error: SegmentOffsetOverflowError) -> None:
-        """Make several segments of those whose own offsets do not fit one; then all begins anew, next time."""
+        """Make several segments of those whose own offsets do not fit one; the next pass then starts over."""
         wide = [segment for segment in log.local.segments.between(0, end) if segment.has_overflow]
         if not wide:
             raise error

@@ -59,7 +59,7 @@ class RetentionRules:
     """The rules of one pass over one segment. Times in milliseconds.
 
     `keep_legacy_tombstones` decides about tombstones of old formats, which have no delete horizon. Tombstones and
-    markers from `removable_below` on stay, also if they have expired. Earlier passes have `cleaned` those offsets.
+    markers from `removable_below` on stay, even if they have expired. Earlier passes have `cleaned` those offsets.
     """
 
     offsets: OffsetMap

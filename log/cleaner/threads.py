@@ -234,7 +234,7 @@ class LogCleaner:
             try:
                 return self._cleaner(process.run, check_space).clean(target, now)
             except HelperError as error:
-                # Anew, from a new plan: some of its segments may be in place already.
+                # Start over with a new plan: some of its segments may be in place already.
                 logger.warning("%s: %s; cleaning the log in the broker process instead", target.topic_partition, error)
         return self._cleaner(run_here, check_space).clean(target, now)
 

@@ -202,7 +202,7 @@ def _merge_epochs(log: PartitionLog, check: SegmentCheck) -> bool:
 
 
 def apply_check(segment: LogSegment, check: SegmentCheck, env: LogEnvironment) -> None:
-    """Replace the indexes that the check has built anew, and tell the segment where its damage is. Raises `OSError`."""
+    """Replace the indexes that the check has rebuilt, and tell the segment where its damage is. Raises `OSError`."""
     for suffix, fault in check.faults.items():
         logger.warning("%s: rebuilding its %s file, which is wrong: %s", segment.path, suffix, fault)
         env.files_rebuilt.mark()

@@ -1,6 +1,6 @@
 """A process that converts records for old clients, so that this has a core and an interpreter of its own.
 
-Conversion builds every record anew, in a loop that in the broker holds the interpreter lock 5 ms at a time against
+Conversion rebuilds every record, in a loop that in the broker holds the interpreter lock 5 ms at a time against
 every request. No record goes through the broker: it gives away the descriptor of the log file with position and size,
 and gets back that of a file in memory with what was made of them, which it sends like a range of a log. Such a file is
 a descriptor until a slow reader has had it, and descriptors are what logs need too: what is small, and what comes while

@@ -34,7 +34,7 @@ brought, so its entries alone are no bound."""
 def recall_earlier_batches(entry: ProducerStateEntry, segments: LogSegments) -> None:
     """Put the batches that stand before those of `entry` in their place, up to five in all.
 
-    Only what leads up to them without a gap: a producer that was forgotten and began anew in the same epoch has older
+    Only what leads up to them without a gap: a producer that was forgotten and started over in the same epoch has older
     batches with the same numbers. Fewer than five if the rest is gone, further back than the bounds, or unreadable: a
     repeat of those is out of order, as it is with Apache Kafka.
     """

@@ -26,7 +26,7 @@ class Conversion(NamedTuple):
     """What an append had to do beyond checking records where they lie."""
 
     records: int
-    """Written anew, in another format or codec."""
+    """Rewritten, in another format or codec."""
     time_ns: int
     """Spent on that."""
     memory_bytes: int

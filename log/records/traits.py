@@ -40,7 +40,7 @@ NEEDS_CREATE_TIME: Final = 1 << 25
 NEEDS_APPEND_TIME: Final = 1 << 26
 """The header has to be given this timestamp type and the time of the append."""
 REBUILT: Final = 1 << 27
-"""It is not one batch as it was sent: it has been built anew, or stands for copied batches."""
+"""It is not one batch as it was sent: it has been rebuilt, or stands for copied batches."""
 REFUSED: Final = 1 << 28
 
 EVERYTHING: Final = (1 << 29) - 1

@@ -1,1 +1,1 @@
-"""Opening the logs when a broker starts, and mending what a crash has left."""
+"""Opening the logs when a broker starts, and repairing what a crash has left."""

@@ -124,7 +124,7 @@ class Manifest:
         return replace(self, segments=(*self.segments, segment)).with_epochs(epochs)
 
     def replacing(self, old: Segment, new: Segment) -> Manifest:
-        """With another segment in place of `old`. The pages that list it or later ones will be written anew."""
+        """With another segment in place of `old`. The pages that list it or later ones will be rewritten."""
         segments = tuple(new if each == old else each for each in self.segments)
         return replace(self, segments=segments, pages=self.pages[: bisect_right(self.pages, old.base_offset, key=_END)])
 

@@ -47,5 +47,5 @@ def is_contested(store: Store, cluster_id: str) -> bool:
 
 
 def end_contest(store: Store, cluster_id: str) -> None:
-    """Lets the brokers go on. Each writes its presence anew, so twins that both still run notice each other again."""
+    """Lets the brokers go on. Each rewrites its presence, so twins that both still run notice each other again."""
     store.delete([presence_key(cluster_id)])

@@ -6,7 +6,7 @@ file is replaced under the index's lock before the file is cut, so a lookup neve
 
 The active segment's index has its full length from the start (zeros behind the entries) and is cut to its entries when
 the segment is sealed, closed or recovered. An index is opened on first use, within an `OpenFileBound`.
-A torn or wrong index is found here and built anew in `log/recovery/`.
+A torn or wrong index is found here and rebuilt in `log/recovery/`.
 """
 
 from __future__ import annotations
@@ -263,7 +263,7 @@ class IndexFile(MovableFile):
         return open_within(self._bound, self, self.path, flags)
 
     def _create(self) -> None:
-        # Not dirty by this: an empty index that is not there after a crash is made anew. Nor is it kept open: most logs
+        # Not dirty by this: an empty index that is not there after a crash is recreated. Nor is it kept open: most logs
         # that are made together, by the thousand, are not written to soon.
         size, _ = self._sizes(self.max_size)
         fd = self._open(os.O_RDWR | os.O_CREAT)

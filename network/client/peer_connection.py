@@ -2,7 +2,7 @@
 
 The constructor does no I/O, so the owner can store the connection where other threads find it before anything blocks.
 The first request opens it on a separate thread, because nothing wakes a call to a resolver, a KDC or a token endpoint.
-That request is sent only after `PeerCheck` has asked who the peer is. Each connection resolves the name anew.
+That request is sent only after `PeerCheck` has asked who the peer is. Each connection resolves the name again.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A token that all connections of a process share, got anew ahead of its end.
+"""A token that all connections of a process share, renewed ahead of its end.
 
 Nothing runs of its own: whoever makes a connection, or authenticates again, asks for the token, and if its time has
 come, starts a refresh. While the old token is valid, that caller waits a second at most, and the others not at all.

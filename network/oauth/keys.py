@@ -14,7 +14,7 @@ REFRESH_KEYS = (
     "sasl.login.refresh.window.factor",
     "sasl.login.refresh.window.jitter",
 )
-"""When a token is got anew."""
+"""When a token is renewed."""
 LOGIN_KEYS = (
     "sasl.login.connect.timeout.ms",
     "sasl.login.read.timeout.ms",

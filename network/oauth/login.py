@@ -49,7 +49,7 @@ Values = Callable[[str], Any]
 
 
 def kept_token(values: Values, options: Mapping[str, str], clock: Clock) -> KeptToken | None:
-    """The token that these keys and options of a login module lead to; None for unsecured ones, which are made anew
+    """The token that these keys and options of a login module lead to; None for unsecured ones, which are recreated
     each time. No token is asked for yet. Raises `JaasError`, without secrets."""
     handler = values(HANDLER)
     if handler in (None, "", UNSECURED_HANDLER):

@@ -451,7 +451,7 @@ class GiveUp(Message, flexible=0):
 
 
 class GivenUp(Message, flexible=0):
-    """`offsets` are given up, also if an error followed."""
+    """`offsets` are given up, even if an error followed."""
 
     error_code: int = int16()
     error_message: str = string()

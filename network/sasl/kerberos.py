@@ -2,7 +2,7 @@
 
 The library is `gssapi` (MIT's or Heimdal's own), an extra: `odradek[kerberos]`. Which realms there are and where their
 servers stand is said by the file of `-Djava.security.krb5.conf` among `KAFKA_OPTS`, else by `KRB5_CONFIG`, else by
-/etc/krb5.conf. A key table is read for each login, so new keys are in force at once; a ticket made with one is got anew
+/etc/krb5.conf. A key table is read for each login, so new keys are in force at once; a ticket made with one is replaced
 after half of its life. A ticket cache is read for each login, and filled by somebody else (kinit).
 """
 

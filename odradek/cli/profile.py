@@ -100,7 +100,7 @@ def _profile(content: Mapping[str, object], name: str) -> Mapping[str, object]:
 
 
 def _write(path: Path, content: Mapping[str, object]) -> None:
-    """The file anew, whole or not at all. Raises CommandError."""
+    """Replace the file atomically. Raises CommandError."""
     lines = [f"{DEFAULT} = {_text(content[DEFAULT])}"] if DEFAULT in content else []
     for name in names(content):
         lines += [*([""] if lines else []), f"[{_key(name)}]"]

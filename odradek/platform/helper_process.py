@@ -1,6 +1,6 @@
 """A child process that serves its parent's requests: `Helper` in the parent, and `run_helper` in the child.
 
-It is started anew, because a fork of a process with threads would have their locks, held for ever. It ends with its
+It is a new program, because a fork of a process with threads would have their locks, held for ever. It ends with its
 parent, however that ends: a waiting helper finds its connection closed, and a busy one looks for its parent.
 """
 

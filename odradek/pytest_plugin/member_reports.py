@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 _MAX_LISTED = 5
 _HARM = "It keeps partitions from new members, and delays their rebalance unless it polls."
 _ADVICE = (
-    "Close a test's consumers also when it fails, in a fixture or a `finally` block, or give each test its own group."
+    "Close a test's consumers even if it fails, in a fixture or a `finally` block, or give each test its own group."
 )
 _Past = Sequence[tuple[int, str | None]]
 """Times in nanoseconds, each with the test that was running until then."""

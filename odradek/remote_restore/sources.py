@@ -187,7 +187,7 @@ def _split(segment: Segment, hole: range | None) -> Iterator[Segment]:
 
 
 def _why_incomplete(store: Store, source: SourcePartition, names: list[str], intent: Intent) -> str | None:
-    """What shows that uploads had gone further than the manifest. A finished one counts, also if it is recorded."""
+    """What shows that uploads had gone further than the manifest. A finished one counts, even if it is recorded."""
     place, manifest = source.place, source.manifest
     for name in uploaded_after(store, place, names, manifest, replace(intent, uploads=())):
         if place.key(name, SNAPSHOT_FILE) in store.keys(place.key(name)):  # it is written last

@@ -348,7 +348,7 @@ def main(
     registry: RegistryAdmin | None,
     launch: Launch,
 ) -> None:
-    """Archive topics under PATH, with their settings, groups' positions and schemas. Run it again to continue."""
+    """Archive topics under PATH, with their settings, committed offsets and schemas. Run it again to continue."""
     source = {**chosen, **kafka}
     with reported_errors():
         spark = open_for_topics(with_settings(launch, path, kind), "archive", source, endless=every is not None)

@@ -2,7 +2,7 @@
 
 At least once, as all writes: a task that is repeated repeats its records. So what was written is read back and compared
 by number and checksum, unless that is switched off. The archived schemas come before the records, and the settings and
-the groups' positions after them.
+the groups' committed offsets after them.
 """
 
 from __future__ import annotations
@@ -370,7 +370,7 @@ def _written(
     help="Read the restored records back and compare their count and checksum with the archive.",
 )
 @click.option("--no-schemas", is_flag=True, help="Leave the registry alone. The records may then decode wrongly.")
-@click.option("--records-only", is_flag=True, help="Restore neither schemas, nor settings, nor groups' positions.")
+@click.option("--records-only", is_flag=True, help="Restore neither schemas, nor settings, nor committed offsets.")
 @kafka_options
 @registry_options
 @spark_options

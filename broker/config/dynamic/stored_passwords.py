@@ -1,6 +1,6 @@
 """The passwords among a broker's dynamic configs: in clear within the broker, encoded in ZooKeeper.
 
-Values that only `password.encoder.old.secret` can decode are encoded anew once the broker runs.
+Values that only `password.encoder.old.secret` can decode are re-encoded once the broker runs.
 
 A password is stored as Kafka's brokers store it: encrypted by a key that is derived from a secret. The text is
 `name:value` pairs with commas between them, and says all but the secret: how the key was derived, the cipher and its

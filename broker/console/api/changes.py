@@ -138,7 +138,7 @@ def _confirmed(question: Question, name: str) -> None:
     A repeated request gets here only if this broker does not know that the earlier one has succeeded.
     """
     if question.number("repeated", 0, high=1):
-        raise cluster_refused("The deletion is not repeated, because it could hit newer data: check, and start anew.")
+        raise cluster_refused("The deletion is not repeated, because it could hit newer data: check, and try again.")
     if question.text("confirm", "") != name:
         raise refused("The confirmation does not match the name: repeat the name to confirm.")
 

@@ -49,7 +49,7 @@ _DOUBTS = {
     Finding.UNREAD: "could not be read to find their hash",
 }
 _NOT_REPEATED = (
-    "The cluster gave out no producer id, so the record is not sent again: check the topic, and then start anew."
+    "The cluster gave out no producer id, so the record is not sent again: check the topic, and then try again."
 )
 
 

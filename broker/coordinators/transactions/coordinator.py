@@ -375,7 +375,7 @@ class TransactionCoordinator:
     def _end(
         self, transactional_id: str, prepare: Callable[[TransactionMetadata], Transition | None], respond: OnError
     ) -> None:
-        """Give a final response only after a replicated write, also if there is no decision to store.
+        """Give a final response only after a replicated write, even if there is no decision to store.
 
         A deposed coordinator has missed the producer's later transactions. From its memory, it would report success
         for one that is still open, or end a healthy producer with a fatal error.

@@ -170,7 +170,7 @@ class TransactionStateManager:
             return epoch, ids.get(transactional_id)
 
     def peek(self, transactional_id: str) -> TransactionMetadata | None:
-        """`lookup` that never waits. None also if the id is not coordinated here."""
+        """`lookup` that never waits. Also None if the id is not coordinated here."""
         owned = self.ownership.get(self.partition_of(transactional_id))
         return None if owned is None else owned[1].get(transactional_id)
 

@@ -139,7 +139,7 @@ class Clients:
     def _client(self, instance: bytes, attributes: Mapping[str, str], now_ms: int) -> Client:
         """Find or create the entry of a client instance, and extend its life.
 
-        It is created anew when subscriptions have changed since the client was last heard of.
+        It is recreated when subscriptions have changed since the client was last heard of.
         """
         client = self._clients.get(instance)
         if client is None or client.expires_ms <= now_ms or client.version != self._subscriptions.version:

@@ -96,7 +96,7 @@ def _report(partition: Partition) -> Report:
     report.missing_front = start - log.recorded_start
     report.missing_inside = sum(len(gap) for gap in log.losses.missing.of(*GAPS) if gap.stop <= end)
     report.missing_inside += sum(each.last_offset + 1 - each.first_offset for each in damage_of(log))
-    # A log start offset raises the end and the high watermark, also if it is false.
+    # A log start offset raises the end and the high watermark, even if it is false.
     report.end_offset = end if end > start else log.recorded_start
     report.high_watermark = min(log.high_watermark, end) if log.high_watermark > start else log.recorded_start
     report.last_epoch = _epoch_at(log, end - 1) if end > start else -1

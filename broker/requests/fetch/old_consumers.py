@@ -172,7 +172,7 @@ class OldResponses(Responses):
 def _begins_too_new(records: LogFileRange | MemoryRange, magic: int) -> bool:
     """Whether the first batch has a newer format than `magic`.
 
-    False also if that cannot be read: the conversion reads all of the records, and fails only their partition.
+    Also False if that cannot be read: the conversion reads all of the records, and fails only their partition.
     """
     first = b""
     if isinstance(records, MemoryRange):

@@ -29,7 +29,7 @@ from odradek.network.subnets import Subnet, is_subnet, parse_subnet
 KEPT_DECISIONS: Final = 20_000
 """When there are as many, all are forgotten."""
 LONGEST_KEPT: Final = 255
-"""Names come from clients: longer ones are decided anew each time."""
+"""Names come from clients: longer ones are decided again each time."""
 
 _ALL: Final = sum(1 << operation for operation in Operation)
 _ONE: Final = {**{int(operation): 1 << operation for operation in Operation}, ALL_OPERATIONS: _ALL}

@@ -102,7 +102,7 @@ def _type(name: str) -> ResourceType:
 
 
 class AclStore:
-    """What ZooKeeper says, and how it is changed. `tell` gets each pattern whose entries are known anew.
+    """What ZooKeeper says, and how it is changed. `tell` gets each pattern whose entries are newly known.
 
     Changes wait for ZooKeeper and are made one after the other, from any thread.
     """

@@ -123,7 +123,7 @@ class ConfigZnodes(ControllerZnodes):
     ) -> dict[str, Exception]:
         """For each topic, create its znodes and replace its overrides, or do neither. Returns the errors.
 
-        The error is a `ZkError` with `NODE_EXISTS` also if the answer was lost.
+        The error is a `ZkError` with `NODE_EXISTS` even if the answer was lost.
         """
         configs = {name: Create(paths.topic_config(name), encode_config(each)) for name, (_, each) in topics.items()}
 

@@ -264,7 +264,7 @@ class LocalLog:
     def roll(self, expected_next_offset: int = 0) -> LogSegment:
         """Seal the active segment and start a new one at max(`expected_next_offset`, log end offset).
 
-        If the active segment is empty and has that base offset already, its files are made anew. Raises `LogError` if
+        If the active segment is empty and has that base offset already, its files are recreated. Raises `LogError` if
         another segment has that base offset or a higher one.
         """
         base_offset, self.tail = max(expected_next_offset, self.log_end_offset), None

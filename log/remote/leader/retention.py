@@ -98,7 +98,7 @@ def first_missing(remote: RemoteLog, manifest: Manifest, start: int, end: int) -
 def _check_objects(remote: RemoteLog, segment: Segment) -> None:
     """Raises `NotFound` if an object of the segment is missing, and `Damaged`.
 
-    It downloads them all, since nothing else reads them while a disk has the records. It does so once, also if the
+    It downloads them all, since nothing else reads them while a disk has the records. It does so once, even if the
     segment spans several local ones.
     """
     if remote.read_back.get(segment.name) == segment.end_offset:

@@ -238,7 +238,7 @@ class FolderStore:
                     with suppress(FileExistsError):
                         os.mkdir(folder)
                     if syncs_folders:
-                        fsync_directory(parent)  # also if the folder existed: its creator may not have got that far
+                        fsync_directory(parent)  # even if the folder existed: its creator may not have got that far
                 if IS_WINDOWS:
                     fs.replace(temporary, path)
                 else:

@@ -68,7 +68,7 @@ class Store(Protocol):
     def replace(self, key: str, data: bytes, version: str | None) -> str:
         """Write an object if it has `version`, or with None if it does not exist. Returns the new version.
 
-        Raises `Conflict`, also if the object has been deleted.
+        Raises `Conflict`, including if the object has been deleted.
         """
 
     def delete(self, keys: Sequence[str]) -> None:

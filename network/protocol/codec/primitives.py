@@ -53,7 +53,7 @@ def finish_varint(data: Buffer, position: int, first: int) -> tuple[int, int]:
     return value, position
 
 
-# Made once: a union in a call of `isinstance` is made anew each time, which shows on every fetch.
+# Made once: a union in a call of `isinstance` is recreated each time, which shows on every fetch.
 BYTES = (bytes, bytearray)
 BUFFERS = (bytes, bytearray, memoryview)
 SEQUENCES = (list, tuple)

@@ -312,7 +312,7 @@ class ResponseWriter:
         self.answered(request.link)
 
     def _run(self, request: Request, work: Callable[[], None] | None) -> None:
-        """Continue with a request, or dispatch it. Also if the connection has closed, as in the handler pool."""
+        """Continue with a request, or dispatch it. Even if the connection has closed, as in the handler pool."""
         try:
             if work is None:
                 self._reading.dispatch(request)

@@ -50,14 +50,15 @@ def registry_option(function: Callable[..., None]) -> Callable[..., None]:
 @click.option(
     "--allow-risky",
     is_flag=True,
-    help="With --force or without a terminal, also make the changes that can lose records, lock out or let in.",
+    help="With --force or without a terminal, also make the changes that can lose records, lock clients out or widen "
+    "access.",
 )
 @click.option(
     "--revoke-from",
     "revocable",
     multiple=True,
     metavar="PRINCIPAL",
-    help="Let `User:*` or the running login lose the ACLs that the files lack. Repeatable.",
+    help="Also remove the ACLs that the files lack from `User:*` or from your own login. Repeatable.",
 )
 @click.option("--set-passwords", is_flag=True, help="Set the passwords that cannot be compared by logging in.")
 @click.option("--list-unnamed", is_flag=True, help="Also list what the cluster has and no file names.")

@@ -54,7 +54,7 @@ def list_(bootstrap_server: str) -> None:
 def enable(feature: str, bootstrap_server: str, dry_run: bool, force: bool) -> None:
     """Enable a feature for the whole cluster.
 
-    kafka4 brings share groups, the consumer protocol and the API versions of Kafka 4; connected clients reconnect once.
+    kafka4 adds share groups, the consumer protocol and the API versions of Kafka 4; connected clients reconnect once.
     tiered-storage allows topics with remote.storage.enable; every broker must have a remote store.
 
     This needs no restart. It cannot be undone: afterwards, Apache Kafka 3.9 and Odradek releases without the feature

@@ -113,7 +113,7 @@ def _ask_of_scrub(client: ClusterClient, broker: int, request: DescribeLogDirsRe
 @click.command("give-up")
 @click.argument("partition", metavar="[TOPIC:PARTITION]", required=False)
 @bootstrap_option
-@click.option("--force", is_flag=True, help="Also while a replica or the remote store cannot be reached.")
+@click.option("--force", is_flag=True, help="Even if a replica or the remote store cannot be reached.")
 @click.option(
     "--missing",
     is_flag=True,
@@ -195,7 +195,7 @@ def _give_up_damage(client: ClusterClient, tp: TopicPartition, asked: GiveUp) ->
         found = [[*tp, each.start, each.end - 1] for each in outcome.offsets]
         rows(["TOPIC", "PARTITION", "FIRST-OFFSET", "LAST-OFFSET"], found)
     if outcome.error_code == ErrorCode.REPLICA_NOT_AVAILABLE:
-        raise CommandError(f"{tp}: {outcome.error_message}; bring that copy back, or give it up too with --force")
+        raise CommandError(f"{tp}: {outcome.error_message}; get that copy online, or give it up too with --force")
     if outcome.error_code:
         raise CommandError(f"{tp}: {describe(outcome.error_code, outcome.error_message or None)}")
     if is_outcome_unknown():

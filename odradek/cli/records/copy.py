@@ -69,7 +69,7 @@ def command(source: str, target: str, bootstrap_server: str, **options: Any) -> 
     A record keeps its partition if both topics have as many, and is otherwise placed by its key. TARGET must exist,
     in the same cluster unless a --to option names another. A schema registry serves only the filters.
 
-    With --group, a repetition goes on where the last run has stopped, also after a failure or a signal.
+    With --group, a repetition goes on where the last run has stopped, even after a failure or a signal.
     """
     check_range(options)
     accepts, clock = _judge(options), SystemClock()
@@ -159,8 +159,8 @@ def _confirm(source: str, destination: _Destination) -> None:
 def _warn_of_start(group: str, starts: Offsets) -> None:
     places = first_few([f"offset {offset} of {partition}" for partition, offset in sorted(starts.items())])
     warn(
-        f"group {group} has no position, so it starts at {places}; if it has run before, its offsets have expired, and "
-        "it repeats those records"
+        f"group {group} has no committed offsets, so it starts at {places}; if it has run before, its offsets have "
+        "expired, and it repeats those records"
     )
 
 

@@ -101,7 +101,7 @@ def try_topics(client: ClusterClient, topics: list[CreatableTopic]) -> list[Crea
 
 
 def add_partitions(client: ClusterClient, name: str, count: int, timeout_ms: int = 30_000) -> None:
-    """Grow a topic to `count` partitions. Raises ApiError with the controller's message, also if it has as many."""
+    """Grow a topic to `count` partitions. Raises ApiError with the controller's message, even if it has as many."""
     ((code, message),) = grow_topics(client, {name: count}, timeout_ms)
     if code:
         raise ApiError(ErrorCode.of(code), message)

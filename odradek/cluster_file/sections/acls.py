@@ -103,7 +103,7 @@ def _removals(site: Site, all_rules: set[AclRule], surplus: set[AclRule], findin
     guarded = _resources(all_rules - surplus)
     for rule in sorted(surplus, key=lambda rule: (rule.permission != ALLOW, rule)):
         is_allow = rule.permission == ALLOW
-        risk = "the principal loses this right" if is_allow else "it lets in whom it has denied"
+        risk = "the principal loses this right" if is_allow else "the principal is no longer denied this"
         phase = Phase.OWN_ACLS if rule.principal in logins else Phase.OLD_ALLOWS if is_allow else Phase.OLD_DENIES
         yield AclRemoval(
             phase, (acl_drift(rule, "", None, risk if _is_closed(site, rule, guarded) else risk + _LAST),), rule

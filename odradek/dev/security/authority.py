@@ -1,7 +1,7 @@
 """The certificate authority of a local cluster and the certificates of its brokers, made once and kept as PEM files.
 
 Its certificate is for everybody, its key and those of the brokers are the owner's alone. A certificate that is about to
-end is made anew.
+end is recreated.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from odradek.platform.private_files import write_private
 
 AUTHORITY_DAYS = 3650
 BROKER_DAYS = 365
-# One that ends sooner is made anew at the start.
+# One that ends sooner is recreated at the start.
 LEFT_DAYS = 30
 _PEM = serialization.Encoding.PEM
 

@@ -116,7 +116,7 @@ class RowEncoder:
         return found.cast(pa.binary())
 
     def _headers(self, values: v.Values) -> pa.Array:
-        """The headers, without one that names the former schema of a part that is encoded anew."""
+        """The headers, without one that names the former schema of a part that is re-encoded."""
         headers = plain(values).cast(HEADERS_TYPE)
         stale = [HEADER_NAMES["value"]] * (not self._is_raw) + [HEADER_NAMES["key"]] * self.has_new_keys
         pairs = headers.flatten()

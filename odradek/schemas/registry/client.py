@@ -117,7 +117,7 @@ class HttpRegistry:
         return known
 
     def by_subject(self, subject: str, version: str) -> Schema:
-        """A version of a subject, asked anew each time."""
+        """A version of a subject, asked for at each call."""
         subject = qualified(subject, self.subject or "")
         answer = self._version(subject, version)
         if not isinstance(answer.get("id"), int):

@@ -77,7 +77,7 @@ class CopyPlan:
 def plan_copy(source: RegistryAdmin, target: RegistryAdmin, report: Report) -> CopyPlan:
     """Plan what to copy from the source to the target, and change nothing.
 
-    Raises RegistryError, also if the target uses an id or a version for another schema.
+    Raises RegistryError, including if the target uses an id or a version for another schema.
     """
     wanted = _Inventory.read(source, report)
     plan = _plan_versions(wanted, _Inventory.read(target), target, report)

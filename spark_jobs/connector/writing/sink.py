@@ -169,7 +169,7 @@ class OdradekStreamWriter(DataSourceStreamArrowWriter):
         self._write.commit(messages)
 
     def abort(self, messages: list[WriterCommitMessage | None], batchId: int) -> None:
-        self._write.abort(messages, None)  # Spark has created this writer anew
+        self._write.abort(messages, None)  # Spark has created this writer again
 
 
 def write_batches(

@@ -1,4 +1,4 @@
-"""The settings and the groups' positions of an archive's topics, as the job last saw them.
+"""The settings and the committed offsets of an archive's topics, as the job last saw them.
 
 An entry outlives its topic: a run after the topic's deletion, or on a cluster that is failing, erases nothing.
 """
@@ -71,7 +71,7 @@ def update_catalog(files: Files, options: ReadOptions, archived_ids: Mapping[str
         with ClusterMetadata(options) as cluster:
             new, lacks = surveyed(cluster, options, old, archived_ids, clock)
     except FAILURES as error:
-        return [f"the current settings and positions: {error}"]
+        return [f"the current settings and committed offsets:  {error}"]
     if new != old:
         Notes(files, NOTES).write({name: asdict(each) for name, each in new.items()})
     return lacks

@@ -27,9 +27,7 @@ from odradek.spark_jobs.tables.sql import caching
 from odradek.timer.clock import Clock
 
 NOTES = f"{STATE}/tombstones"
-IN_AN_ARCHIVE = (
-    "archived, so a restore brings back deleted keys; `odradek backup create` keeps a compacted topic as it is"
-)
+IN_AN_ARCHIVE = "archived, so a restore revives deleted keys; `odradek backup create` keeps a compacted topic as it is"
 # Of `delete.retention.ms`. A check that is not noted only makes the next one come earlier.
 _NOTED_AFTER = 0.1
 _REST_MS = 600_000

@@ -91,7 +91,7 @@ class DeltaArchive:
         """Add a micro-batch, unless it is there already. Returns the number of files."""
         if inspect is not None:
             inspect(frame)
-        # Numbers begin anew with another checkpoint, so they count for the query that this one is of.
+        # Numbers start over with another checkpoint, so they count for the query that this one is of.
         query = Checkpoint(self.files, self._state).query_id()
         before = self._version()
         stamped = frame.selectExpr(

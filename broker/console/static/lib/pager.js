@@ -20,7 +20,7 @@ export const placeText = (place) => place && [place.direction, place.topic_id, .
 
 export function placeOf(text) {
   if (!text) return null;
-  if (!/^(older|newer)_[0-9a-f]{32}(_\d+-\d+)+$/.test(text)) throw new Error("The link's page cannot be read. Press Show to start anew.");
+  if (!/^(older|newer)_[0-9a-f]{32}(_\d+-\d+)+$/.test(text)) throw new Error("The link's page cannot be read. Press Show to start again.");
   const [direction, topic_id, ...pairs] = text.split("_");
   return { direction, topic_id, cursors: Object.fromEntries(pairs.map((pair) => pair.split("-").map(integer))) };
 }

@@ -226,7 +226,7 @@ class OffsetService:
     ) -> tuple[ErrorCode, dict[TopicPartition, FetchedOffset]]:
         """The OffsetFetch result for a group that is not here: no offsets, or an error if its coordinator has changed.
 
-        Kafka answers "no offset" in that case too, upon which a consumer begins anew.
+        Kafka answers "no offset" in that case too, upon which a consumer starts over.
         """
         error = self._owned.ownership_error(group_id)
         if error is not ErrorCode.NONE:

@@ -107,7 +107,7 @@ class ShareGroupAdmin:
         offsets: Mapping[TopicPartition, int],
         on_done: Callable[[Mapping[TopicPartition, ApiError] | ApiError], None],
     ) -> None:
-        """Start partitions of an empty group anew at these offsets; the group is created if need be.
+        """Restart partitions of an empty group at these offsets; the group is created if need be.
 
         `on_done` gets the partitions that failed, or the error of the whole request. Raises ApiError too.
         """

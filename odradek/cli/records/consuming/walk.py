@@ -31,7 +31,7 @@ class RecordWalk(ABC):
         self._maximum = maximum
         self._on_error = on_error
         self.end = 0
-        """The offset before which the last `walk` has dealt with all records, also if it has raised."""
+        """The offset before which the last `walk` has dealt with all records, even if it has raised."""
         self.failure: CommandError | None = None
         """Why the record at `end` could not be read, decoded or judged."""
 
