@@ -185,11 +185,11 @@ def test_a_copy_into_its_own_source_asks_first(cluster):
     assert values(cluster, topic) == numbers(3) * 2
 
 
-def test_a_group_without_a_position_says_where_it_starts(cluster):
+def test_a_group_without_committed_offsets_says_where_it_starts(cluster):
     source, target, group = filled(cluster, numbers(3)), cluster.create_topic(), wire.fresh_name("group")
     for options in (["--dry-run"], []):
         assert (
-            f"no position, so it starts at offset 0 of {source}-0"
+            f"no committed offsets, so it starts at offset 0 of {source}-0"
             in copy(cluster, source, target, "-g", group, *options).err
         )
     assert copy(cluster, source, target, "-g", group).err == ""
