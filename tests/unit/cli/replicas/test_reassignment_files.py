@@ -9,14 +9,13 @@ import pytest
 
 from odradek.cli.replicas.reassignment_files import (
     WantedReplicas,
-    by_topic,
     read_partitions,
     read_reassignment,
     read_topics,
     to_json,
 )
 from odradek.client.errors import CommandError
-from odradek.log.topic_partition import TopicPartition
+from odradek.log.topic_partition import TopicPartition, by_topic
 
 
 @pytest.fixture
