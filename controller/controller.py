@@ -125,7 +125,7 @@ class Controller(ControllerRequests):
             channels,
             batch,
             PartitionStateMachine(config, context, zk, batch, lambda _: unclean.mark()),
-            ReplicaStateMachine(config, context, zk, batch),
+            ReplicaStateMachine(context, zk, batch),
             self._events.put,
             chance,
         )
@@ -357,7 +357,6 @@ class Controller(ControllerRequests):
             session.unregister_data_handler(request.path)
         self._brokers.stop_watching()
         self._topics.stop_watching()
-        self._reassignment.stop_watching()
         if self._rebalance_task is not None:
             self._rebalance_task.cancel()
             self._rebalance_task = None
@@ -414,7 +413,7 @@ class Controller(ControllerRequests):
         It raises `ZkError`, but a later session registers the new addresses all the same.
         """
         self.broker_info = broker_info
-        self._zk.update_broker(broker_info, self._config.registration_json_version, self._clock.wall_ms())
+        self._zk.update_broker(broker_info, self._clock.wall_ms())
 
     def _before_new_session(self) -> None:
         """Replace all queued events with the expiry, and wait until the event thread has reached it.
@@ -440,8 +439,7 @@ class Controller(ControllerRequests):
             self._reelect(has_returned=True)
 
     def _register(self) -> int:
-        version = self._config.registration_json_version
-        return self._zk.register_broker(self.broker_info, version, self._clock.wall_ms())
+        return self._zk.register_broker(self.broker_info, self._clock.wall_ms())
 
     # -- answers of brokers (on channel threads) -----------------------------------------------------------------------
 

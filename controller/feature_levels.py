@@ -18,9 +18,7 @@ IMPLIED: Mapping[str, int] = {"group.version": 1, "share.version": 2, "transacti
 
 def lacking_message(brokers: Sequence[int], feature: str = KAFKA4) -> str:
     """Why the feature cannot be enabled while these brokers are registered."""
-    reason = (
-        "They run Apache Kafka, an older Odradek, or an inter.broker.protocol.version below 3.9; upgrade them first."
-    )
+    reason = "They run Apache Kafka or an older Odradek; upgrade them first."
     if feature == TIERED_STORAGE:
         reason = (
             "Restart them with remote.log.storage.system.enable=true and odradek.remote.store. Brokers that run Apache "

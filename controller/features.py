@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from odradek.controller.events.core import ControllerCore
 from odradek.controller.feature_levels import FEATURES, IMPLIED, KAFKA4, lacking_message
 from odradek.controller.partitions.reassignment import PartitionError
-from odradek.controller.zk.znodes.payloads import FeatureZnode
+from odradek.controller.zk.znodes.payloads import FEATURE_VERSION, FeatureZnode
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.update_features import FeatureUpdateKey
 
@@ -37,6 +37,13 @@ class FeatureUpdate:
         return cls(update.feature, update.max_version_level, SAFE_DOWNGRADE if update.allow_downgrade else UPGRADE)
 
 
+def _enabled(current: FeatureZnode) -> FeatureZnode:
+    """Return the znode as this controller keeps it. One with a protocol below 2.7 has left it disabled."""
+    if current.enabled and current.features.keys() & set(FEATURES):
+        return current
+    return FeatureZnode(FEATURE_VERSION, True, current.features if current.enabled else {})
+
+
 class Features:
     """Sets up and updates the finalized features in `/feature`. It runs on the event thread."""
 
@@ -45,27 +52,19 @@ class Features:
         self._await_version = await_version
 
     def setup(self) -> None:
-        """At failover: bring the znode into the form of this IBP, and wait until the own cache has it."""
+        """At failover: enable the znode, and wait until the own cache has it."""
         core = self._core
         if core.zk.feature() is None:
-            core.zk.create_feature(FeatureZnode(core.config.feature_json_version, core.config.uses_features))
+            core.zk.create_feature(FeatureZnode(FEATURE_VERSION, enabled=True))
 
         def change(current: FeatureZnode) -> FeatureZnode:
-            wanted = self._in_own_form(current)
+            wanted = _enabled(current)
             core.context.finalized_features = dict(wanted.features)
             return wanted
 
         version = core.zk.update_feature(change, core.fence)
-        if core.config.uses_features and self._await_version is not None:
+        if self._await_version is not None:
             self._await_version(version)
-
-    def _in_own_form(self, current: FeatureZnode) -> FeatureZnode:
-        config = self._core.config
-        if current.enabled and current.features.keys() & set(FEATURES):
-            return current
-        if not config.uses_features:
-            return FeatureZnode(config.feature_json_version, enabled=False)
-        return FeatureZnode(config.feature_json_version, True, current.features if current.enabled else {})
 
     def update(
         self, updates: Sequence[FeatureUpdate], validate_only: bool, *, all_or_none: bool = False
@@ -85,7 +84,7 @@ class Features:
         if validate_only or finalized == self._core.context.finalized_features:
             return results
         try:
-            wanted = FeatureZnode(self._core.config.feature_json_version, True, finalized)
+            wanted = FeatureZnode(FEATURE_VERSION, True, finalized)
             version = self._core.zk.update_feature(lambda _: wanted, self._core.fence)  # only a controller writes it
             self._core.context.finalized_features = finalized
             if self._await_version is not None:

@@ -45,6 +45,5 @@ def subnet_refusal(host: str, lacking: Sequence[int]) -> ApiError | None:
     return ApiError(
         ErrorCode.UNSUPPORTED_VERSION,
         f"These brokers would ignore the ACL for the subnet {host}: {', '.join(map(str, lacking))}. Subnets need "
-        "Odradek 0.15.0 with inter.broker.protocol.version 3.9, or Apache Kafka 4.4. Upgrade the brokers, or name "
-        "each address.",
+        "Odradek 0.15.0 or Apache Kafka 4.4. Upgrade the brokers, or name each address.",
     )

@@ -118,7 +118,7 @@ class OriginAdmin:
             elif topic not in znodes or topic in deleted:
                 refusals[topic] = ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{topic}' does not exist.")
             elif (topic_id := znodes[topic].topic_id) is None:
-                message = "A copy needs inter.broker.protocol.version 2.8 or later"
+                message = f"The topic '{topic}' has no id yet. Upgrade the controller, which then gives it one."
                 refusals[topic] = ApiError(ErrorCode.UNSUPPORTED_VERSION, message)
             elif wanted == present:
                 continue

@@ -9,7 +9,7 @@ from __future__ import annotations
 from odradek.broker.coordinators.groups.classic import requests
 from odradek.broker.coordinators.groups.classic.group import ClassicGroup
 from odradek.broker.coordinators.groups.presence import Sign
-from odradek.broker.requests.checks.groups import busy_group, is_group_busy, require_group, require_static_members
+from odradek.broker.requests.checks.groups import busy_group, is_group_busy, require_group
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.contract import QUICK_BYTES
 from odradek.broker.requests.registry import Call, api
@@ -27,7 +27,6 @@ def _is_quick(broker: BrokerContext, request: Request) -> bool:
 @api(ApiKey.HEARTBEAT, versions=(0, 4), audit=None, is_quick=_is_quick)
 def handle(call: Call[HeartbeatRequest]) -> HeartbeatResponse:
     request = call.request
-    require_static_members(call, request.group_instance_id)
     require_group(call, Operation.READ, request.group_id)
     if departures := call.broker.group_coordinator.departures:
         departures.note(Sign.HEARTBEAT, call.connection, request.group_id, request.member_id)

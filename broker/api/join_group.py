@@ -13,7 +13,7 @@ from functools import partial
 
 from odradek.broker.coordinators.groups.classic.requests import JoinRequest, JoinResult
 from odradek.broker.coordinators.groups.presence import Sign
-from odradek.broker.requests.checks.groups import java_address, require_group, require_static_members
+from odradek.broker.requests.checks.groups import java_address, require_group
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey
@@ -28,7 +28,6 @@ def _error_form(call: Call[JoinGroupRequest], code: ErrorCode, message: str | No
 @api(ApiKey.JOIN_GROUP, versions=(0, 9), audit=None, error_form=_error_form)
 def handle(call: Call[JoinGroupRequest]) -> None:
     request, version = call.request, call.version
-    require_static_members(call, request.group_instance_id)
     require_group(call, Operation.READ, request.group_id)
     note = None
     if departures := call.broker.group_coordinator.departures:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from odradek.broker.coordinators.groups.classic.requests import SyncRequest, SyncResult
 from odradek.broker.coordinators.groups.presence import Sign
-from odradek.broker.requests.checks.groups import require_group, require_static_members
+from odradek.broker.requests.checks.groups import require_group
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey
@@ -21,7 +21,6 @@ from odradek.network.protocol.messages.sync_group import SyncGroupRequest, SyncG
 @api(ApiKey.SYNC_GROUP, versions=(0, 5), audit=None)
 def handle(call: Call[SyncGroupRequest]) -> None:
     request = call.request
-    require_static_members(call, request.group_instance_id)
     if call.version >= 5 and (request.protocol_type is None or request.protocol_name is None):
         raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     require_group(call, Operation.READ, request.group_id)

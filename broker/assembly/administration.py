@@ -23,7 +23,7 @@ from odradek.broker.config.dynamic.stored_passwords import PasswordRotation, Sto
 from odradek.broker.config.dynamic.view import ConfigView
 from odradek.broker.config.share_settings import ShareGroupSettings
 from odradek.broker.coordinators.groups.consumer.config import is_enabled as serves_consumer_groups
-from odradek.broker.coordinators.transactions.producer_ids import ProducerIdManager, make_producer_id_source
+from odradek.broker.coordinators.transactions.producer_ids import ControllerBlocks, ProducerIdManager
 from odradek.broker.quotas.manager import Quotas
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher
@@ -55,7 +55,7 @@ def start_administration(
     own, edit = f"brokers/{config.broker_id}", zk_admin.edit_configs()
     PasswordRotation(passwords, partial(edit.config, own), partial(edit.change_configs, own), scheduler).start()
     context.config_view = ConfigView(config, context.has_kafka4)
-    source = make_producer_id_source(config, channel, zk, scheduler, lambda: context.broker_epoch)
+    source = ControllerBlocks(config.broker_id, lambda: context.broker_epoch, channel)
     context.producer_ids = ProducerIdManager(source, scheduler, context.clock)
     context.share_settings = ShareGroupSettings(config)
 
@@ -194,7 +194,6 @@ def make_zk_admin(context: BrokerContext) -> AdminZkClient:
         context.zk,
         chance=context.chance,
         may_share_machines=config.get_bool("odradek.replicas.share.machines"),
-        use_topic_ids=config.version.uses_topic_ids,
         validate_topic_config=validator(config, context.has_kafka4, context.has_tiering),
     )
 

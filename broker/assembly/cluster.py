@@ -9,16 +9,17 @@ from functools import partial
 
 from odradek.broker.admin.origins import OriginAdmin
 from odradek.broker.assembly.http import zookeeper_check
-from odradek.broker.assembly.settings import controller_config, supported_features
+from odradek.broker.assembly.settings import supported_features
 from odradek.broker.assembly.stopping import Started
 from odradek.broker.cluster.controlled_shutdown import controlled_shutdown
 from odradek.broker.cluster.controller_channel import ControllerChannel, connector
-from odradek.broker.cluster.feature_listener import FeatureListener, IncompatibleFeaturesError
+from odradek.broker.cluster.feature_listener import FeatureListener
 from odradek.broker.cluster.features import Features
 from odradek.broker.cluster.metadata_cache import LiveBroker
 from odradek.broker.cluster.registration import register_when_free
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys.definition import UnavailableError
+from odradek.broker.config.tiering import SWITCH
 from odradek.broker.coordinators.transactions.used_ids import skip_used_ids
 from odradek.broker.monitoring.http.health import Health
 from odradek.broker.replication.leader.isolation import PROBLEM, Surroundings
@@ -31,19 +32,17 @@ from odradek.controller.channel.manager import ChannelManager, LocalAddress
 from odradek.controller.channel.manager import connector as broker_connector
 from odradek.controller.config import ControllerConfig
 from odradek.controller.controller import Controller
-from odradek.controller.feature_levels import FEATURES, KAFKA4, TIERED_STORAGE
+from odradek.controller.feature_levels import FEATURES
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo.session import KazooSession
 from odradek.controller.zk.session import SessionHandler
 from odradek.controller.zk.znodes import paths
-from odradek.controller.zk.znodes.payloads import BrokerInfo, FeatureZnode, PayloadError
+from odradek.controller.zk.znodes.payloads import FEATURE_VERSION, BrokerInfo, FeatureZnode
 from odradek.log.management.manager import LogManager
 from odradek.network.server.socket_server import SocketServer
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.assembly.cluster")
-
-_NEEDS = {KAFKA4: "inter.broker.protocol.version 3.9", TIERED_STORAGE: "remote.log.storage.system.enable=true"}
 
 
 def start_controller_channel(context: BrokerContext, started: Started) -> ControllerChannel:
@@ -95,9 +94,8 @@ def register(context: BrokerContext, info: BrokerInfo, must_stop: Callable[[], b
     conflict = context.zk.endpoint_conflict(info)
     if conflict is not None:
         raise UnavailableError(f"Configured end points {conflict}")
-    version = controller_config(config).registration_json_version
     return register_when_free(
-        lambda: context.zk.register_broker(info, version, context.clock.wall_ms()),
+        lambda: context.zk.register_broker(info, context.clock.wall_ms()),
         config.get_int("zookeeper.session.timeout.ms"),
         context.clock,
         must_stop,
@@ -165,25 +163,10 @@ def finalize_initial_features(config: KafkaConfig, zk: ZkClient) -> None:
         return
     levels = {name: 1 for name in wanted if name in supported_features(config)}
     if levels:
-        zk.create_feature(FeatureZnode(controller_config(config).feature_json_version, True, levels))
+        zk.create_feature(FeatureZnode(FEATURE_VERSION, True, levels))
     for name in wanted:
         if name not in levels:
-            logger.warning("odradek.initial.features has no effect: %s needs %s", name, _NEEDS[name])
-
-
-def refuse_old_protocol(config: KafkaConfig, zk: ZkClient) -> None:
-    """Raises IncompatibleFeaturesError if the cluster has a feature and this broker is configured to lack it."""
-    if KAFKA4 in supported_features(config):
-        return
-    try:
-        found = zk.feature()
-    except PayloadError:
-        return  # counts as no features, as in the listener
-    for name in FEATURES:
-        if found is not None and name in found[0].features:
-            raise IncompatibleFeaturesError(
-                f"the cluster has the {name} feature, which needs {_NEEDS[KAFKA4]}; remove that setting"
-            )
+            logger.warning("odradek.initial.features has no effect: %s needs %s=true", name, SWITCH)
 
 
 def apply_features(

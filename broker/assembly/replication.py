@@ -18,11 +18,9 @@ from odradek.broker.replication.health.full_disks import FullDisks
 from odradek.broker.replication.health.reports import Reporter
 from odradek.broker.replication.health.slow_disks import SlowDisks
 from odradek.broker.replication.isr.alter_partition import AlterPartitionManager
-from odradek.broker.replication.isr.zk_isr import ZkIsrManager
 from odradek.broker.replication.leader.missed_starts import MissedStarts
 from odradek.broker.replication.leader.replica_selector import make_selector
 from odradek.broker.replication.metrics import ReplicaMetrics
-from odradek.broker.replication.partition_environment import AlterPartitionSender
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.purgatories import DelayedOperations
 from odradek.broker.replication.repair.compaction import removable_below
@@ -71,13 +69,7 @@ def make_replica_manager(
 ) -> ReplicaManager:
     """Build the replica manager of a broker. `wrap` secures the connections to leaders, and `check` checks them."""
     delayed = _make_purgatories(config, clock, metrics, workers)
-    alter_partition: AlterPartitionSender
-    if config.version.uses_alter_partition:
-        alter_partition = AlterPartitionManager(config.broker_id, broker_epoch, channel, scheduler)
-    else:
-        zk_isr = ZkIsrManager(zk, scheduler, clock)
-        zk_isr.start()
-        alter_partition = zk_isr
+    alter_partition = AlterPartitionManager(config.broker_id, broker_epoch, channel, scheduler)
     partitions = Partitions(metadata_cache.contains)
     replica_metrics = ReplicaMetrics(metrics, partitions.has_topic)
     traffic = ReplicaTraffic(partitions, ReplicationThrottles(config, clock, metrics), replica_metrics)
@@ -88,7 +80,6 @@ def make_replica_manager(
     side = FollowerSide(
         partitions,
         traffic,
-        config.version,
         delayed.fetch.check_and_complete,
         rebuilds,
         report,
@@ -224,7 +215,6 @@ def _make_fetchers(
             node,
             config.broker_id,
             fetcher_id.number,
-            config.version,
             settings,
             clock,
             broker_epoch,

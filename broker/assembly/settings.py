@@ -164,7 +164,6 @@ def socket_server_config(config: KafkaConfig, security: ListenerSecurity) -> Soc
 def controller_config(config: KafkaConfig) -> ControllerConfig:
     return ControllerConfig(
         broker_id=config.broker_id,
-        version=config.version,
         inter_broker_listener=config.inter_broker_listener_name,
         control_plane_listener=config.control_plane_listener_name,
         delete_topic_enable=config.get_bool("delete.topic.enable"),
@@ -187,7 +186,7 @@ def supported_features(config: KafkaConfig, finalized: Container[str] = ()) -> d
     """
     has_tiering = config.get_bool("remote.log.storage.system.enable") or TIERED_STORAGE in finalized
     names = [KAFKA4, subnets.FEATURE, *([TIERED_STORAGE] if has_tiering else [])]
-    return {name: {"min_version": 1, "max_version": 1} for name in names} if config.version.at_least("3.9-IV0") else {}
+    return {name: {"min_version": 1, "max_version": 1} for name in names}
 
 
 def broker_info(config: KafkaConfig, bound_ports: Mapping[str, int], finalized: Container[str] = ()) -> BrokerInfo:
@@ -196,5 +195,6 @@ def broker_info(config: KafkaConfig, bound_ports: Mapping[str, int], finalized: 
         EndPoint(endpoint.listener_name, endpoint.host, endpoint.port, endpoint.security_protocol)
         for endpoint in config.advertised_endpoints(bound_ports)
     )
-    features, reports = supported_features(config, finalized), config.version.uses_alter_partition
-    return BrokerInfo(config.broker_id, endpoints, config.rack, features, sends_reports=reports)
+    return BrokerInfo(
+        config.broker_id, endpoints, config.rack, supported_features(config, finalized), sends_reports=True
+    )

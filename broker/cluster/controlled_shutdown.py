@@ -22,6 +22,7 @@ from odradek.timer.worker import Worker
 
 logger = logging.getLogger("broker.cluster.controlled_shutdown")
 
+_VERSION = 3
 _CHECK_MS = 100
 
 
@@ -83,8 +84,7 @@ def _attempt(
         logger.info("no controller is known")
         return None
     request = ControlledShutdownRequest(broker_id=config.broker_id, broker_epoch=broker_epoch)
-    version = 3 if config.version.at_least("2.4-IV1") else 2 if config.version.at_least("2.2-IV0") else 1
-    if together and version >= 3:
+    if together:
         stopping = [StoppingBroker(broker_id=broker, broker_epoch=epoch) for broker, epoch in together.items()]
         request.unknown_tags = tags_of(StoppingBrokers(brokers=stopping))
     timeout_ms = config.get_int("controller.socket.timeout.ms")
@@ -109,7 +109,7 @@ def _attempt(
     watch.start()
     try:
         with connection:
-            response = connection.call(request, version)
+            response = connection.call(request, _VERSION)
     except (ConnectionFailed, ProtocolError) as error:
         logger.info("controlled shutdown request to controller %d failed: %s", node.id, error)
         return None

@@ -8,7 +8,6 @@ from typing import Any
 
 from odradek.broker.config.keys.broker import SYNONYMS
 from odradek.broker.config.keys.definition import ConfigError
-from odradek.broker.config.keys.versions import MetadataVersion
 from odradek.broker.config.tiering import STORE, SWITCH
 from odradek.log.config import MAX_INT64
 from odradek.log.java_values import parse_integer, trim
@@ -115,8 +114,6 @@ def _check_logs(values: Mapping[str, Any], require: Any) -> None:
 def _check_tiering(values: Mapping[str, Any], require: Any) -> None:
     if values[SWITCH]:
         require(bool(values[STORE]), f"{SWITCH} needs {STORE}, as s3://BUCKET/PREFIX or file:///PATH")
-        is_current = MetadataVersion(values["inter.broker.protocol.version"]).at_least("3.9-IV0")
-        require(is_current, f"{SWITCH} needs inter.broker.protocol.version 3.9")
 
 
 def _check_ids(values: Mapping[str, Any], require: Any) -> None:

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from odradek.broker.config.keys.broker import BROKER_KEYS
 from odradek.broker.config.keys.definition import ConfigError, parse_value
+from odradek.broker.config.keys.versions import is_below_protocol
 from odradek.broker.config.tiering import SWITCH, needs_switch
 from odradek.network.config_providers import has_placeholder, is_provider_key
 from odradek.network.oauth.keys import LOGIN_KEYS
@@ -50,6 +51,8 @@ SASL_LISTENER_KEYS = OF_MECHANISMS | {
 
 TLS_LISTENER_KEYS = frozenset({*TLS_KEYS, "ssl.principal.mapping.rules"})
 """Keys of TLS that a listener may have a value of its own for."""
+
+_PROTOCOL_VERSION = "inter.broker.protocol.version"
 
 
 class Unkept(NamedTuple):
@@ -105,6 +108,7 @@ NOT_HONOURED: dict[str, Unkept] = {
         remote.log.storage.manager.impl.prefix"""),
     **_warned("records are always stored in format v2, as in Kafka 3.0 and later", "log.message.format.version"),
     # What the cluster agrees on.
+    **_warned("every broker speaks protocol 3.9", _PROTOCOL_VERSION),
     **_refused("migration to KRaft is not supported", "zookeeper.metadata.migration.enable"),
     **_warned(_KRAFT, """
         broker.heartbeat.interval.ms broker.session.timeout.ms controller.listener.names
@@ -139,6 +143,7 @@ NOT_HONOURED: dict[str, Unkept] = {
 
 _OWN_CLASS = r"\w+(\.\w+)*:\w+"
 _SERVER_HANDLER = "sasl.server.callback.handler.class"
+_PROTOCOL_VERSION = "inter.broker.protocol.version"
 _CLASSES = {
     **dict.fromkeys(
         ("ssl.keymanager.algorithm", "ssl.trustmanager.algorithm"),
@@ -262,6 +267,8 @@ def _lacks_mechanism(name: str) -> bool:
 def _unkept(name: str, text: str) -> Unkept | None:
     plain = plain_name(name)
     unkept = NOT_HONOURED.get(plain)
+    if plain == _PROTOCOL_VERSION:
+        return unkept if is_below_protocol(parse_value(BROKER_KEYS[plain], text)) else None
     return unkept if unkept is not None and _is_changed(plain, text) else None
 
 

@@ -11,7 +11,6 @@ from odradek.broker.config.cross_checks import check_values, synonym_ms
 from odradek.broker.config.honoured import OWN_LISTENER_KEYS, check_dynamic, check_honoured, plain_name
 from odradek.broker.config.keys.broker import BROKER_KEYS, synonyms_of
 from odradek.broker.config.keys.definition import ConfigError, UpdateMode, invalid, parse_value
-from odradek.broker.config.keys.versions import MetadataVersion
 from odradek.broker.config.listeners import Endpoint, parse_endpoints, parse_protocol_map
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.config_providers import resolve
@@ -41,7 +40,6 @@ class KafkaConfig:
         self._values = _parse_all(self.originals)
         self.dynamic_broker: dict[str, str] = {}
         self.dynamic_default: dict[str, str] = {}
-        self.version = MetadataVersion(self["inter.broker.protocol.version"])
         self.resolve_listeners()
         if not self.listeners:
             raise ConfigError("At least one listener must be set")

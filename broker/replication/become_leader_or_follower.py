@@ -301,10 +301,9 @@ class RoleChanges:
             return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         if state.leader_epoch < partition.leader_epoch:
             return ErrorCode.STALE_CONTROLLER_EPOCH
-        if has_id and known_id is None:
-            partition.assign_topic_id(topic_id)
-        elif has_id or known_id is None or partition.is_leader:
+        if topic_id == partition.topic_id:
             return ErrorCode.STALE_CONTROLLER_EPOCH
+        partition.assign_topic_id(topic_id)
         if not partition.is_leader:
             manager.fetchers.update_topic_ids({tp: topic_id if has_id else None})
         return ErrorCode.NONE

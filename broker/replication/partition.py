@@ -56,7 +56,6 @@ class Partition(LeaderSyncs):
         "adding_replicas",
         "assignment",
         "changes",
-        "controller_epoch",
         "default_min_isr",
         "environment",
         "future_log",
@@ -83,7 +82,6 @@ class Partition(LeaderSyncs):
         self.truncations = 0  # how often either log was cut; tells a mover that what it has read is void
         self.topic_id = ZERO_UUID
         self.partition_epoch = 0
-        self.controller_epoch = 0
         self.leader_epoch_start_offset: int | None = None
         self.assignment: tuple[int, ...] = ()
         self.adding_replicas: tuple[int, ...] = ()
@@ -282,7 +280,6 @@ class Partition(LeaderSyncs):
                 self.topic_partition, state.partition_epoch, self.partition_epoch,
             )  # fmt: skip
             return False
-        self.controller_epoch = state.controller_epoch
         self.assignment = interned(tuple(state.replicas))
         self.adding_replicas = interned(tuple(state.adding_replicas))
         self.removing_replicas = interned(tuple(state.removing_replicas))
@@ -299,14 +296,15 @@ class Partition(LeaderSyncs):
             elif self.replica.state.history is History.MISMATCHED:  # a controller has since told the log's own id
                 self.replica.take(events.HistoryFound(History.OWN))
         store_history(self.log, self.replica.state.history)  # before the topic id, with which it would be evidence
-        if topic_id != ZERO_UUID:
-            self.assign_topic_id(topic_id)
-        elif self.log.topic_id is not None:
-            self.topic_id = self.log.topic_id
+        self.assign_topic_id(topic_id)
         return self.log
 
     def assign_topic_id(self, topic_id: bytes) -> None:
-        if self.log is not None and self.log.topic_id is None:
+        """Name the topic to other brokers as the controller does.
+
+        Below protocol 2.8 it tells no id, and then neither it nor a leader could look up the one that the log keeps.
+        """
+        if self.log is not None and self.log.topic_id is None and topic_id != ZERO_UUID:
             self.log.metadata_file.assign(topic_id)
         if topic_id != self.topic_id:
             self.topic_id = topic_id

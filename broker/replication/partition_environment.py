@@ -20,14 +20,13 @@ AlterPartitionCallback = Callable[[LeaderAndIsr | ErrorCode], None]
 
 
 class AlterPartitionSender(Protocol):
-    """Proposes ISR changes: through the controller, or (old protocol versions) straight to ZooKeeper."""
+    """Proposes ISR changes to the controller."""
 
     def submit(
         self,
         topic_partition: TopicPartition,
         topic_id: bytes,
         proposal: LeaderAndIsr,
-        controller_epoch: int,
         callback: AlterPartitionCallback,
     ) -> None: ...
 

@@ -257,7 +257,7 @@ class ReplicaManager:
 
     def initial_fetch_offset(self, log: PartitionLog) -> int:
         """Where a new follower starts: its log end if leader epochs can correct it, else the high watermark."""
-        if self.config.version.truncates_on_fetch and log.latest_epoch is not None:
+        if log.latest_epoch is not None:
             return int(log.log_end_offset)
         return int(log.high_watermark)
 

@@ -24,7 +24,6 @@ from odradek.broker.assembly.cluster import (
     keep_origins_current,
     keep_producer_ids_new,
     make_controller,
-    refuse_old_protocol,
     register,
     start_controller_channel,
     watch_isolation,
@@ -353,14 +352,12 @@ class BrokerServer:
             if self.state is BrokerState.RUNNING:
                 self.socket_server.close_negotiated()
 
-        refuse_old_protocol(self.config, self.zk)
         self.dispatcher = Dispatcher(self.context, {})
         publish = partial(apply_features, self.context, self.dispatcher, on_enabled)
         publish(Features())
         self.feature_listener = FeatureListener(self.zk, publish, _halt, self.clock, self.context.workers)
-        if controller_config(self.config).uses_features:
-            self.feature_listener.start()
-            self._parts.add("feature listener", self.feature_listener.close)
+        self.feature_listener.start()
+        self._parts.add("feature listener", self.feature_listener.close)
 
     def _bind_sockets(self) -> None:
         context = self.context

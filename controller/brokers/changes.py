@@ -100,7 +100,7 @@ class BrokerChanges:
 
     def _registrations(self, live: Mapping[int, BrokerInfo]) -> dict[int, Registration]:
         core = self._core
-        return current_registrations(core.zk, live, core.fence) if core.config.takes_reports else {}
+        return current_registrations(core.zk, live, core.fence)
 
     # -- events --------------------------------------------------------------------------------------------------------
 

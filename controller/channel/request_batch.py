@@ -10,7 +10,12 @@ from typing import Protocol
 
 from odradek.controller.channel import requests
 from odradek.controller.channel.interface import BrokerChannels
-from odradek.controller.channel.requests import StopState
+from odradek.controller.channel.requests import (
+    LEADER_AND_ISR_VERSION,
+    STOP_REPLICA_VERSION,
+    UPDATE_METADATA_VERSION,
+    StopState,
+)
 from odradek.controller.config import ControllerConfig
 from odradek.controller.context import ControllerContext
 from odradek.controller.elections.quorum import Machines
@@ -121,31 +126,27 @@ class Outbox:
             self._handlers.update_metadata(broker, response)
             answered(broker, response)
 
-        version = self._config.update_metadata_version
-        for broker, request in requests.update_metadata(version, self._config, self._context, brokers, ()):
+        for broker, request in requests.update_metadata(self._config, self._context, brokers, ()):
             if broker in self._context.ballots.reporting:
                 request.unknown_tags = tags
-            self._channels.send(broker, request, version, partial(on_response, broker))
+            self._channels.send(broker, request, UPDATE_METADATA_VERSION, partial(on_response, broker))
 
     def _send_leader_and_isr(self, broker: int, states: list[LeaderAndIsrPartitionState]) -> None:
-        version = self._config.leader_and_isr_version
-        request = requests.leader_and_isr(version, self._config, self._context, broker, states)
-        self._channels.send(broker, request, version, partial(self._handlers.leader_and_isr, broker))
+        request = requests.leader_and_isr(self._config, self._context, broker, states)
+        self._channels.send(broker, request, LEADER_AND_ISR_VERSION, partial(self._handlers.leader_and_isr, broker))
 
     def _send_update_metadata(self, broker: int, states: list[UpdateMetadataPartitionState]) -> None:
-        version = self._config.update_metadata_version
-        ((_, request),) = requests.update_metadata(version, self._config, self._context, [broker], states)
-        self._channels.send(broker, request, version, partial(self._handlers.update_metadata, broker))
+        ((_, request),) = requests.update_metadata(self._config, self._context, [broker], states)
+        self._channels.send(broker, request, UPDATE_METADATA_VERSION, partial(self._handlers.update_metadata, broker))
 
     def _send_stop_replica(self, broker: int, partitions: dict[TopicPartition, StopState]) -> None:
-        version = self._config.stop_replica_version
         deleted = frozenset(partition for partition, state in partitions.items() if state.delete)
 
         def answered(response: StopReplicaResponse) -> None:
             self._handlers.stop_replica(broker, response, deleted)
 
-        for request in requests.stop_replica(version, self._config, self._context, broker, partitions):
-            self._channels.send(broker, request, version, answered)
+        request = requests.stop_replica(self._config, self._context, broker, partitions)
+        self._channels.send(broker, request, STOP_REPLICA_VERSION, answered)
 
 
 @dataclass(frozen=True, slots=True)

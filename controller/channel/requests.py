@@ -1,4 +1,4 @@
-"""Building the three requests of the controller from the context, in the layout of the version that is sent."""
+"""Building the three requests of the controller from the context."""
 
 from __future__ import annotations
 
@@ -17,10 +17,8 @@ from odradek.network.protocol.messages.leader_and_isr import (
 )
 from odradek.network.protocol.messages.stop_replica import (
     StopReplicaPartitionState,
-    StopReplicaPartitionV0,
     StopReplicaRequest,
     StopReplicaTopicState,
-    StopReplicaTopicV1,
 )
 from odradek.network.protocol.messages.update_metadata import (
     UpdateMetadataBroker,
@@ -31,6 +29,8 @@ from odradek.network.protocol.messages.update_metadata import (
 )
 from odradek.network.protocol.replica_tags import MARK
 from odradek.network.protocol.uuids import ZERO_UUID
+
+LEADER_AND_ISR_VERSION, UPDATE_METADATA_VERSION, STOP_REPLICA_VERSION = 7, 8, 4
 
 # Security protocols by name in the order of their numbers on the wire.
 _PROTOCOL_NUMBERS = {name: number for number, name in enumerate(SECURITY_PROTOCOLS)}
@@ -44,7 +44,6 @@ class StopState(NamedTuple):
 
 
 def leader_and_isr(
-    version: int,
     config: ControllerConfig,
     context: ControllerContext,
     broker: int,
@@ -63,9 +62,6 @@ def leader_and_isr(
     )
     if broker in context.ballots.reporting:
         request.unknown_tags = MARK
-    if version < 2:
-        request.ungrouped_partition_states = list(states)
-        return request
     groups: dict[str, list[LeaderAndIsrPartitionState]] = {}
     for state in states:
         groups.setdefault(state.topic_name, []).append(state)
@@ -79,18 +75,16 @@ def leader_and_isr(
 
 
 def update_metadata(
-    version: int,
     config: ControllerConfig,
     context: ControllerContext,
     brokers: Sequence[int],
     states: Sequence[UpdateMetadataPartitionState],
 ) -> Iterable[tuple[int, UpdateMetadataRequest]]:
     """Yield each broker with its UpdateMetadata request. The requests differ only in the broker epoch."""
-    live = [_broker(version, context.brokers[broker]) for broker in context.registered_ids]
+    live = [_broker(context.brokers[broker]) for broker in context.registered_ids]
     groups: dict[str, list[UpdateMetadataPartitionState]] = {}
-    if version >= 5:
-        for state in states:
-            groups.setdefault(state.topic_name, []).append(state)
+    for state in states:
+        groups.setdefault(state.topic_name, []).append(state)
     topics = [
         UpdateMetadataTopicState(
             topic_name=topic, topic_id=context.topic_ids.get(topic, ZERO_UUID), partition_states=members
@@ -104,21 +98,14 @@ def update_metadata(
                 controller_id=config.broker_id,
                 controller_epoch=context.epoch,
                 broker_epoch=context.brokers[broker].epoch,
-                ungrouped_partition_states=list(states) if version < 5 else [],
                 topic_states=topics,
                 live_brokers=live,
             ),
         )
 
 
-def _broker(version: int, broker: BrokerInfo) -> UpdateMetadataBroker:
-    described = UpdateMetadataBroker(id=broker.id, rack=broker.rack)
-    if version == 0:
-        plain = next((item for item in broker.endpoints if item.security_protocol == "PLAINTEXT"), None)
-        if plain is not None:
-            described.v0_host, described.v0_port = plain.host, plain.port
-        return described
-    described.endpoints = [
+def _broker(broker: BrokerInfo) -> UpdateMetadataBroker:
+    endpoints = [
         UpdateMetadataEndpoint(
             port=endpoint.port,
             host=endpoint.host,
@@ -127,60 +114,27 @@ def _broker(version: int, broker: BrokerInfo) -> UpdateMetadataBroker:
         )
         for endpoint in broker.endpoints
     ]
-    return described
+    return UpdateMetadataBroker(id=broker.id, rack=broker.rack, endpoints=endpoints)
 
 
 def stop_replica(
-    version: int,
     config: ControllerConfig,
     context: ControllerContext,
     broker: int,
     partitions: Mapping[TopicPartition, StopState],
-) -> list[StopReplicaRequest]:
-    """Build the StopReplica requests for a broker.
-
-    There is only one, except before version 3, where each value of the delete flag needs its own.
-    """
-
-    def request() -> StopReplicaRequest:
-        return StopReplicaRequest(
-            controller_id=config.broker_id,
-            controller_epoch=context.epoch,
-            broker_epoch=context.brokers[broker].epoch,
-        )
-
-    if version >= 3:
-        groups: dict[str, list[StopReplicaPartitionState]] = {}
-        for partition, state in partitions.items():
-            groups.setdefault(partition.topic, []).append(
-                StopReplicaPartitionState(
-                    partition_index=partition.partition,
-                    leader_epoch=state.leader_epoch,
-                    delete_partition=state.delete,
-                )
+) -> StopReplicaRequest:
+    groups: dict[str, list[StopReplicaPartitionState]] = {}
+    for (topic, number), state in partitions.items():
+        groups.setdefault(topic, []).append(
+            StopReplicaPartitionState(
+                partition_index=number, leader_epoch=state.leader_epoch, delete_partition=state.delete
             )
-        whole = request()
-        whole.topic_states = [
+        )
+    return StopReplicaRequest(
+        controller_id=config.broker_id,
+        controller_epoch=context.epoch,
+        broker_epoch=context.brokers[broker].epoch,
+        topic_states=[
             StopReplicaTopicState(topic_name=topic, partition_states=members) for topic, members in groups.items()
-        ]
-        return [whole]
-    made: list[StopReplicaRequest] = []
-    for delete in (True, False):
-        members = [partition for partition, state in partitions.items() if state.delete is delete]
-        if not members:
-            continue
-        part = request()
-        part.delete_partitions = delete
-        if version == 0:
-            part.ungrouped_partitions = [
-                StopReplicaPartitionV0(topic_name=item.topic, partition_index=item.partition) for item in members
-            ]
-        else:
-            by_topic: dict[str, list[int]] = {}
-            for item in members:
-                by_topic.setdefault(item.topic, []).append(item.partition)
-            part.topics = [
-                StopReplicaTopicV1(name=topic, partition_indexes=numbers) for topic, numbers in by_topic.items()
-            ]
-        made.append(part)
-    return made
+        ],
+    )

@@ -29,12 +29,11 @@ def elect_offline(
     online: Collection[int],
     *,
     unclean_allowed: bool,
-    record_recovery: bool,
 ) -> Election:
     """Elect the first assigned replica that is online and in the ISR, for a partition without a live leader.
 
-    If there is none and `unclean_allowed`, the first online replica; the ISR is then that one alone. `record_recovery`
-    (IBP 3.2) marks such a leader as recovering.
+    If there is none and `unclean_allowed`, the first online replica; the ISR is then that one alone, and the leader
+    is marked as recovering.
     """
     live = tuple(item for item in assignment.replicas if item in online)
     for leader in live:
@@ -43,10 +42,10 @@ def elect_offline(
             return Election(_elected(state, leader, isr), live)
     if not unclean_allowed or not live:
         return Election(None)
-    return Election(_elected_uncleanly(state, live[0], record_recovery), live, unclean=True)
+    return Election(_elected_uncleanly(state, live[0]), live, unclean=True)
 
 
-def elect_by_reports(ballot: Ballot, *, unclean_allowed: bool, is_forced: bool, record_recovery: bool) -> Election:
+def elect_by_reports(ballot: Ballot, *, unclean_allowed: bool, is_forced: bool) -> Election:
     """Elect a leader for a partition that has none, by its replicas' reports on their logs (see `eligibility.py`).
 
     An unclean election takes the best of the online replicas. Only a forced one does not wait for their reports.
@@ -63,18 +62,16 @@ def elect_by_reports(ballot: Ballot, *, unclean_allowed: bool, is_forced: bool, 
     leader = ballot.fallback(is_forced=is_forced)
     if leader == NO_LEADER:
         return Election(None)
-    elected = _with_new_history(_elected_uncleanly(state, leader, record_recovery))
+    elected = _with_new_history(_elected_uncleanly(state, leader))
     return Election(elected, live, unclean=True, is_by_reports=True)
 
 
-def elect_empty(
-    assignment: ReplicaAssignment, state: PartitionState, online: Collection[int], *, record_recovery: bool
-) -> Election:
+def elect_empty(assignment: ReplicaAssignment, state: PartitionState, online: Collection[int]) -> Election:
     """The unclean election for a partition whose only ISR member lacks its log. Any other replica is preferred."""
     others = (each for each in assignment.origin if each in online and each not in state.isr)
     if (leader := next(others, state.isr[0])) not in online:
         return Election(None)
-    elected = _with_new_history(_elected_uncleanly(state, leader, record_recovery))
+    elected = _with_new_history(_elected_uncleanly(state, leader))
     return Election(elected, tuple(sorted(online)), unclean=True, is_by_reports=True)
 
 
@@ -114,9 +111,8 @@ def _elected(state: PartitionState, leader: int, isr: tuple[int, ...]) -> Partit
     return replace(state, leader=leader, isr=isr, leader_epoch=state.leader_epoch + 1)
 
 
-def _elected_uncleanly(state: PartitionState, leader: int, record_recovery: bool) -> PartitionState:
-    elected = _elected(state, leader, (leader,))
-    return replace(elected, recovery_state=RECOVERING) if record_recovery else elected
+def _elected_uncleanly(state: PartitionState, leader: int) -> PartitionState:
+    return replace(_elected(state, leader, (leader,)), recovery_state=RECOVERING)
 
 
 def _with_new_history(state: PartitionState) -> PartitionState:

@@ -304,7 +304,6 @@ class Drains:
         self, run: _Progress, brokers: set[int], role: _Role, answered: Callable[[int, LeaderAndIsrResponse], None]
     ) -> None:
         """Each of the brokers gets the changes in which it has this role, in a LeaderAndIsr without partitions."""
-        version = self._config.leader_and_isr_version
         by_broker: dict[int, list[PlannedChange]] = {each: [] for each in brokers}
         for (topic, index), change in run.asked.items():
             by_broker[role(change)].append(
@@ -317,10 +316,10 @@ class Drains:
             self._enqueue(run, f"DrainResponseReceived({broker})", partial(answered, broker, response))
 
         for broker in sorted(by_broker.keys() & self._context.brokers.keys()):
-            request = requests.leader_and_isr(version, self._config, self._context, broker, ())
+            request = requests.leader_and_isr(self._config, self._context, broker, ())
             planned = PlannedChanges(number=run.number, changes=by_broker[broker], can_wait=run.plan.can_wait)
             request.unknown_tags = tags_of(planned)
-            self._channels.send(broker, request, version, partial(on_response, broker))
+            self._channels.send(broker, request, requests.LEADER_AND_ISR_VERSION, partial(on_response, broker))
 
     def _later(self, run: _Progress, name: str, process: Callable[[], None], delay_ms: int) -> None:
         def enqueue() -> None:

@@ -23,7 +23,7 @@ from functools import partial
 from odradek.controller.events.core import ControllerCore
 from odradek.controller.events.manager import ControllerState
 from odradek.controller.events.reply import Reply
-from odradek.controller.events.term import ChangeWatches, enqueue_in_term
+from odradek.controller.events.term import enqueue_in_term
 from odradek.controller.partitions.move_plans import DroppedLeaders, ReadyMoves, keeps_leader, refusal_of
 from odradek.controller.state_machines.state_writes import write_states
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
@@ -65,8 +65,6 @@ class Reassignment:
     def __init__(self, core: ControllerCore, deletion: TopicDeletion) -> None:
         self._core = core
         self._deletion = deletion
-        # State znodes that are watched because leaders of this IBP write ISR changes themselves.
-        self._watches = ChangeWatches(core, ControllerState.ALTER_PARTITION_REASSIGNMENT)
 
     # -- requests ------------------------------------------------------------------------------------------------------
 
@@ -149,10 +147,6 @@ class Reassignment:
             self._forget(ended)
             self._deletion.resume_for(topics)
 
-    def maybe_complete(self, partition: TopicPartition) -> None:
-        """`complete_ready` for one partition."""
-        self.complete_ready([partition])
-
     def complete_ready(self, partitions: Iterable[TopicPartition]) -> None:
         """Complete the moves of those partitions whose ISR now has the whole target (phase B)."""
         self._advance(self._ready_of(partitions))
@@ -160,10 +154,6 @@ class Reassignment:
     def _ready_of(self, partitions: Iterable[TopicPartition]) -> _Moves:
         context = self._core.context
         return self._ready({each: context.assignment(each) for each in partitions if each in context.reassigning})
-
-    def isr_changed(self, partition: TopicPartition) -> None:
-        """Complete a move if possible, when its watched state znode changes (IBP before AlterPartition)."""
-        self.maybe_complete(partition)
 
     def running(self, wanted: Collection[TopicPartition] | None) -> dict[TopicPartition, ReplicaAssignment]:
         """The assignments of the partitions being moved (of those asked for)."""
@@ -174,10 +164,6 @@ class Reassignment:
             for partition in sorted(chosen)
             if (assignment := context.assignment(partition)).being_reassigned
         }
-
-    def stop_watching(self) -> None:
-        """Drop the watches of a controller that resigns."""
-        self._watches.clear()
 
     # -- deciding ------------------------------------------------------------------------------------------------------
 
@@ -250,14 +236,11 @@ class Reassignment:
         self._deletion.mark_ineligible({each.topic for each in moves}, "topic reassignment in progress")
         failed = self._update_assignments(moves)
         moves = {each: move for each, move in moves.items() if each not in failed}
-        # A leader that writes its ISR itself can shrink it at any time, so phase B then follows each check at once.
-        groups = [moves] if self._core.config.uses_alter_partition else [{each: moves[each]} for each in moves]
-        for group in groups:
-            ready = self._ready(group)
-            self._begin_copying({each: move for each, move in group.items() if each not in ready})
-            draining = self._core.drains.begin(ReadyMoves(self._core, ready, self._finish_drained))
-            if ready := {each: move for each, move in ready.items() if each not in draining}:
-                failed |= self._finish(ready)
+        ready = self._ready(moves)
+        self._begin_copying({each: move for each, move in moves.items() if each not in ready})
+        draining = self._core.drains.begin(ReadyMoves(self._core, ready, self._finish_drained))
+        if ready := {each: move for each, move in ready.items() if each not in draining}:
+            failed |= self._finish(ready)
         return failed
 
     def _finish_drained(self, drained: list[TopicPartition]) -> None:
@@ -282,9 +265,6 @@ class Reassignment:
         for partition in (each for each in moves if each not in failed):
             context.set_assignment(partition, moves[partition])
             context.reassigning.add(partition)
-            if not self._core.config.uses_alter_partition:
-                name = f"PartitionReassignmentIsrChange({partition})"
-                self._watches.add(paths.partition_state(partition), name, partial(self.isr_changed, partition))
         self._stop_replicas([each for each in dropped if each.partition not in failed])
         return failed
 
@@ -381,9 +361,7 @@ class Reassignment:
     # -- bookkeeping ---------------------------------------------------------------------------------------------------
 
     def _forget(self, completed: Mapping[TopicPartition, tuple[int, ...]]) -> None:
-        for partition in completed:
-            self._watches.remove(paths.partition_state(partition))
-            self._core.context.reassigning.discard(partition)
+        self._core.context.reassigning.difference_update(completed)
         self._remove_from_znode(lambda item, replicas: completed.get(item) == replicas)
 
     def _remove_from_znode(self, unwanted: Callable[[TopicPartition, tuple[int, ...]], bool]) -> None:

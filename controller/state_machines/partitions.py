@@ -137,7 +137,6 @@ class PartitionStateMachine:
             ]
             missing = set(filter(self._lacks_only_copy, states))
             unclean = self._unclean_allowed([*stuck, *missing], force_unclean)
-            recovery = self._config.has_leader_recovery_state
             outcomes: dict[TopicPartition, Election | Exception] = {}
             for item, state in states.items():
                 allowed = unclean.get(item, False)
@@ -146,16 +145,12 @@ class PartitionStateMachine:
                 elif item in missing and not allowed:
                     outcomes[item] = Election(None)
                 elif item in missing and item not in ballots:
-                    outcomes[item] = elect_empty(
-                        context.assignment(item), state, online[item], record_recovery=recovery
-                    )
+                    outcomes[item] = elect_empty(context.assignment(item), state, online[item])
                 elif item in ballots:
-                    outcomes[item] = elect_by_reports(
-                        ballots[item], unclean_allowed=allowed, is_forced=force_unclean, record_recovery=recovery
-                    )
+                    outcomes[item] = elect_by_reports(ballots[item], unclean_allowed=allowed, is_forced=force_unclean)
                 else:
                     outcomes[item] = elect_offline(
-                        context.assignment(item), state, online[item], unclean_allowed=allowed, record_recovery=recovery
+                        context.assignment(item), state, online[item], unclean_allowed=allowed
                     )
             return outcomes | self._with_starts(outcomes, ballots)
 
@@ -310,7 +305,7 @@ class PartitionStateMachine:
         remaining = list(partitions)
         # Only the controller writes these, so what it knows is what is there; if not, the expected versions do not fit.
         # Where it would give up it looks: in the midst of an upgrade leaders of old still write ISRs themselves.
-        leadership = self._context.leadership if self._config.uses_alter_partition else {}
+        leadership = self._context.leadership
         known = {partition: leadership[partition] for partition in remaining if partition in leadership}
         while remaining:
             unknown = [partition for partition in remaining if partition not in known]

@@ -12,7 +12,6 @@ from functools import partial
 from operator import attrgetter
 
 from odradek.controller.channel.request_batch import RequestBatch
-from odradek.controller.config import ControllerConfig
 from odradek.controller.context import ControllerContext
 from odradek.controller.state_machines.first_states import derive_replica_states
 from odradek.controller.state_machines.state_writes import write_states
@@ -30,8 +29,7 @@ logger = logging.getLogger("controller.state_machines.replicas")
 class ReplicaStateMachine:
     """Executes the table for the event thread."""
 
-    def __init__(self, config: ControllerConfig, context: ControllerContext, zk: ZkClient, batch: RequestBatch) -> None:
-        self._config = config
+    def __init__(self, context: ControllerContext, zk: ZkClient, batch: RequestBatch) -> None:
         self._context = context
         self._zk = zk
         self._batch = batch
@@ -168,7 +166,7 @@ class ReplicaStateMachine:
         done: dict[TopicPartition, PartitionState] = {}
         remaining = list(leaving)
         # Where a replica is in the ISR, a write with the expected version shows whether that is still so.
-        known = self._context.leadership if self._config.uses_alter_partition else {}
+        known = self._context.leadership
         surely = {
             item: known[item] for item in remaining if item in known and set(leaving[item]) & set(known[item].isr)
         }

@@ -45,18 +45,13 @@ class AdminZkClient:
         client: ZkClient,
         *,
         chance: Chance,
-        use_topic_ids: bool = True,
         validate_topic_config: Callable[[Mapping[str, str]], None] = _accept,
         may_share_machines: bool = False,
     ) -> None:
-        """Wrap a ZooKeeper client.
-
-        `use_topic_ids` applies from `inter.broker.protocol.version` 2.8-IV0. The validator raises `ApiError`.
-        """
+        """Wrap a ZooKeeper client. The validator raises `ApiError`."""
         self._client = client
         self._chance = chance
         self._may_share_machines = may_share_machines
-        self._use_topic_ids = use_topic_ids
         self._validate_topic_config = validate_topic_config
 
     def reading_ahead(self, znodes: Iterable[str]) -> Self:
@@ -139,7 +134,7 @@ class AdminZkClient:
 
     def create_topic(
         self, topic: str, assignment: Assignment, config: Mapping[str, str] | None = None, *, may_widen: bool = False
-    ) -> bytes | None:
+    ) -> bytes:
         """Create a topic with this assignment (partition to brokers, preferred leader first); returns its id.
 
         The topic and its configs are written in one transaction, so a refused request leaves nothing. With
@@ -149,11 +144,12 @@ class AdminZkClient:
         new = self.new_topic(topic, assignment, config or {}, may_widen=may_widen)
         for error in self.create_topics([new]).values():
             raise error
+        assert new.znode.topic_id is not None
         return new.znode.topic_id
 
     def new_topic(self, topic: str, assignment: Assignment, config: Mapping[str, str], *, may_widen: bool) -> NewTopic:
         """Give an id to a topic that has passed `validate_new_topic`."""
-        topic_id = new_uuid(self._chance) if self._use_topic_ids else None
+        topic_id = new_uuid(self._chance)
         znode = TopicZnode(topic_id, {number: ReplicaAssignment(tuple(ids)) for number, ids in assignment.items()})
         return NewTopic(topic, znode, dict(config), may_widen)
 
@@ -175,15 +171,8 @@ class AdminZkClient:
             raise _too_many_partitions(len(znode.assignment), error) from error
         if not isinstance(error, ZkError) or error.code is not Code.NODE_EXISTS:
             raise error
-        if not self._is_stored(name, znode, overrides):
+        if (stored := self._client.topic(name)) is None or stored.topic_id != znode.topic_id:
             raise ApiError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.") from error
-
-    def _is_stored(self, topic: str, znode: TopicZnode, overrides: Mapping[str, str]) -> bool:
-        """Whether the existing topic is this one, whose answer was lost. Without an id, its content tells."""
-        stored = self._client.topic(topic)
-        if znode.topic_id is not None:
-            return stored is not None and stored.topic_id == znode.topic_id
-        return stored == znode and self._client.topic_config(topic) == overrides
 
     def add_partitions(
         self,

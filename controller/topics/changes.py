@@ -151,12 +151,10 @@ class TopicChanges:
 
     def _take_in(self, topics: Mapping[str, TopicZnode]) -> list[TopicPartition]:
         """Put topics into the context, giving ids to those that have none; returns their partitions."""
-        context, config = self._core.context, self._core.config
-        if config.uses_topic_ids:
-            topics = self._with_ids(topics)
+        context = self._core.context
         partitions: list[TopicPartition] = []
-        for topic, znode in topics.items():
-            if znode.topic_id is not None and config.uses_topic_ids:
+        for topic, znode in self._with_ids(topics).items():
+            if znode.topic_id is not None:
                 context.add_topic_id(topic, znode.topic_id)
             for number, assignment in sorted(znode.assignment.items()):
                 partition = TopicPartition(topic, number)

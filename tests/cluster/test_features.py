@@ -15,6 +15,7 @@ from tests.support.cluster import ROOT, running_cluster
 from tests.support.commands import run
 from tests.support.kafka4 import KAFKA4, SETTINGS
 from tests.support.polling import eventually
+from tests.support.releases import CLOSING_RELEASE, run_from, source_of
 from tests.support.share_member import ShareMember, new_group
 
 pytestmark = pytest.mark.without_kafka4
@@ -47,6 +48,7 @@ def test_an_existing_cluster_gets_the_feature_by_the_command_alone(tmp_path, zoo
         first, second = cluster.brokers
         second.stop()
         second.settings |= KAFKA4 | {"inter.broker.protocol.version": "3.6"}
+        run_from(second, source_of(CLOSING_RELEASE, tmp_path / "source"))
         second.start()
         second.wait_listening()
         cluster.wait_ready()
@@ -89,8 +91,10 @@ def test_an_existing_cluster_gets_the_feature_by_the_command_alone(tmp_path, zoo
         assert member.acquire() == [(0, 0, 1)]
         member.close()
 
-        second.fail_to_start()
-        assert "needs inter.broker.protocol.version 3.9" in second.log_tail()
+        run_from(second, ROOT)
+        second.start()
+        cluster.wait_ready()
+        assert finalized(second) == finalized(first)
 
 
 @pytest.mark.system

@@ -105,8 +105,7 @@ def finish(cluster: Cluster, holders: list[int], expected: dict[int, list[bytes]
     check_replicas(cluster, {TOPIC: [len(values) for values in expected.values()]}, holders)
 
 
-@pytest.mark.parametrize("protocol", ["3.9", "2.6"], ids=["truncation-by-fetch", "offset-for-leader-epoch"])
-def test_high_watermark_one_round_trip_behind(protocol: str, make: Callable[..., Cluster]) -> None:
+def test_high_watermark_one_round_trip_behind(make: Callable[..., Cluster]) -> None:
     """A follower has records that it does not know to be committed. It restarts and can't reach its leader, which dies.
 
     Had it cut its log back to its high watermark when it became a follower again, the new leader would lack what the
@@ -116,7 +115,6 @@ def test_high_watermark_one_round_trip_behind(protocol: str, make: Callable[...,
     cluster = make(
         3,
         {
-            "inter.broker.protocol.version": protocol,
             "replica.high.watermark.checkpoint.interval.ms": "600000",
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,REPLICATION:PLAINTEXT",
             "inter.broker.listener.name": "REPLICATION",
@@ -161,14 +159,13 @@ def test_high_watermark_one_round_trip_behind(protocol: str, make: Callable[...,
         proxy.close()
 
 
-@pytest.mark.parametrize("protocol", ["3.9", "2.6"], ids=["truncation-by-fetch", "offset-for-leader-epoch"])
-def test_logs_that_diverged_below_the_high_watermark(protocol: str, make: Callable[..., Cluster]) -> None:
+def test_logs_that_diverged_below_the_high_watermark(make: Callable[..., Cluster]) -> None:
     """All replicas lose power; the follower's disk has not got the last records, and it is the first to come back.
 
     As the unclean leader it gives their offsets to other records. The old leader, when it returns, has those offsets
     below its high watermark: only the leader epochs tell that they are not the new leader's.
     """
-    settings = {"inter.broker.protocol.version": protocol, "replica.high.watermark.checkpoint.interval.ms": "200"}
+    settings = {"replica.high.watermark.checkpoint.interval.ms": "200"}
     cluster = make(2, {**settings, "unclean.leader.election.enable": "true"})
     leader, follower = cluster.brokers
     start_first(cluster, leader)

@@ -32,6 +32,8 @@ from odradek.network.protocol.replica_tags import MARK, LogSummary, carried
 from tests.support import release_data as data
 from tests.support.batches import iter_batches
 from tests.support.cluster import CLOCK, KAFKA4, ROOT, Cluster, running_cluster
+from tests.support.commands import run
+from tests.support.controllers import elect_controller
 from tests.support.coordinators import GROUP, INTERNAL, coordinator_of
 from tests.support.offset_requests import commit_offset, fetch_offset
 from tests.support.polling import eventually
@@ -40,6 +42,7 @@ from tests.support.registry import Rest
 from tests.support.release_data import TIMEOUT_S, read
 from tests.support.releases import (
     CATALOGS_RELEASE,
+    CLOSING_RELEASE,
     EMBEDDED_RELEASE,
     JAVA_RELEASE,
     KAFKA4_RELEASE,
@@ -358,6 +361,46 @@ def test_a_rolling_upgrade_loses_no_acknowledged_record(tmp_path, release):
                 reader.finish(records)
         cluster.stop()
         check_replicas(cluster, ends)
+
+
+def test_a_rolling_upgrade_from_protocol_2_6(tmp_path, chroot, request):
+    """The setting stays. The controller passes to an upgraded broker, which gives the topics ids, and back again."""
+    settings = {"inter.broker.protocol.version": "2.6", "auto.leader.rebalance.enable": "false"}
+    cluster = Cluster(["odradek"] * 3, tmp_path, chroot, settings)
+    request.addfinalizer(cluster.kill)
+    first, second, last = cluster.brokers
+    old = source_of(CLOSING_RELEASE, tmp_path / "source")
+    for broker in cluster.brokers:
+        run_from(broker, old)
+    cluster.start()
+    topic = cluster.create_topic("once", [[0, 1, 2], [1, 2, 0], [2, 0, 1]], min_isr=2)
+    load = IdempotentLoad(cluster.bootstrap, topic, 3, interval_s=0.1)
+
+    def restart_under(controller, broker):
+        """Returns whether the topic has an id."""
+        with zookeeper_client(chroot) as client:
+            elect_controller(cluster, client, [controller.broker_id])
+            load.wait_progress(10)
+            assert broker.stop() == 0, broker.log_tail()
+            run_from(broker, ROOT)
+            broker.start()
+            cluster.wait_ready()
+            wait_in_sync(cluster, topic)
+            load.wait_progress(10)
+            return "topic_id" in json.loads(client.get(f"/brokers/topics/{topic}")[0])
+
+    assert not restart_under(last, first)
+    assert restart_under(first, second)
+    assert restart_under(last, second)
+    assert restart_under(first, last)
+    load.finish()
+    load.check(records := read_back(cluster, topic, 3))
+    assert run("features", "enable", "kafka4", "--force", "-b", cluster.bootstrap).code == 0
+    cluster.stop()
+    check_replicas(cluster, {topic: [len(values) for values in records.values()]})
+    for broker in cluster.brokers:
+        assert "is not honoured: every broker speaks protocol 3.9" in broker.log_file.read_text()
+        assert all((broker.replica(topic, number) / "partition.metadata").exists() for number in range(3))
 
 
 def test_offsets_with_and_without_topic_ids_pass_between_the_releases(tmp_path, make_cluster):

@@ -379,7 +379,6 @@ def test_a_configured_cluster_id_does_not_turn_initial_features_off(container):
     [
         ({}, True),
         ({"KAFKA_ODRADEK_INITIAL_FEATURES": ""}, False),
-        ({"KAFKA_INTER_BROKER_PROTOCOL_VERSION": "3.6"}, False),
     ],
 )
 def test_only_a_new_kraft_node_gets_kafka4_by_default(container, first, has_kafka4):

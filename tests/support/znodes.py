@@ -6,6 +6,7 @@ from odradek.controller.zk.znodes.payloads import (
     decode_config_change,
     encode_config_change,
     encode_feature,
+    encode_partition_state,
     encode_partitions,
     encode_reassignment,
 )
@@ -30,6 +31,16 @@ def request_reassignment(zk, partitions):
 
 def request_preferred_election(zk, partitions):
     zk.create_recursive(paths.PREFERRED_ELECTION, encode_partitions(partitions))
+
+
+def notify_isr_change(zk, partitions):
+    zk.create_sequential(f"{paths.ISR_CHANGES}/isr_change_", encode_partitions(partitions))
+
+
+def change_isr_as_old_leader(zk, partition, state):
+    """Below protocol 2.7, a leader writes the state itself, and then tells the controller."""
+    put(zk, paths.partition_state(partition), encode_partition_state(state))
+    notify_isr_change(zk, [partition])
 
 
 def create_config_change(zk, entity_path):

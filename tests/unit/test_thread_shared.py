@@ -243,9 +243,8 @@ def test_fetcher_state() -> None:
     )
     throttles = SimpleNamespace(follower=SimpleNamespace(is_exceeded=lambda: False))
     traffic: Any = SimpleNamespace(rests=lambda tp, state: False, throttles=throttles)
-    version: Any = SimpleNamespace(truncates_on_fetch=True, uses_offset_for_leader_epoch=True)
     here.availability = Availability(here.get)
-    side = FollowerSide(here, traffic, version, lambda tp: None)
+    side = FollowerSide(here, traffic, lambda tp: None)
     fetcher = ReplicaFetcher("fetcher", leader, side, FailedPartitions(), CLOCK, 1000, 1 << 20)
     node: Any = SimpleNamespace(id=2)
     mine = {n: [TopicPartition(f"topic-{n}", i) for i in range(5)] for n in range(2, THREADS)}

@@ -42,8 +42,7 @@ KEYS: dict[str, str] = {
     "delete.topic.enable": "Whether topics can be deleted.",
     "create.topic.policy.class.name": "Policy class that validates topic creation requests.",
     "alter.config.policy.class.name": "Policy class that validates configuration changes.",
-    "inter.broker.protocol.version": "Protocol version used between brokers and in ZooKeeper data. It must not be "
-    "newer than the oldest broker in the cluster. Raise it after all brokers are upgraded.",
+    "inter.broker.protocol.version": "Protocol version used between brokers and in ZooKeeper data.",
     "process.roles": "Roles of a server in KRaft mode (broker, controller). Must be empty, because this broker runs "
     "only with ZooKeeper.",
     "controller.listener.names": "KRaft: names of the listeners that the controllers use.",

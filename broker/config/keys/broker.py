@@ -25,7 +25,7 @@ from odradek.broker.config.keys.definition import (
     one_of_ignoring_case,
     or_value,
 )
-from odradek.broker.config.keys.versions import resolve_version
+from odradek.broker.config.keys.versions import PROTOCOL, resolve_version
 
 BOOLEAN, STRING, INT, SHORT, LONG, DOUBLE, LIST, CLASS, PASSWORD = ConfigType
 LOW, MEDIUM, HIGH = Importance
@@ -158,7 +158,7 @@ _KEYS = (
     ConfigKey("group.share.session.timeout.ms", INT, "45000", MEDIUM, rule=at_least(1)),
     ConfigKey("initial.broker.registration.timeout.ms", INT, "60000", MEDIUM),
     ConfigKey("inter.broker.listener.name", STRING, None, MEDIUM),
-    ConfigKey("inter.broker.protocol.version", STRING, "3.9-IV0", MEDIUM, rule=VERSIONS),
+    ConfigKey("inter.broker.protocol.version", STRING, PROTOCOL, MEDIUM, rule=VERSIONS),
     ConfigKey("kafka.metrics.polling.interval.secs", INT, "10", LOW, rule=at_least(1)),
     ConfigKey("kafka.metrics.reporters", LIST, "", LOW),
     ConfigKey("leader.imbalance.check.interval.seconds", LONG, "300", HIGH, rule=at_least(1)),

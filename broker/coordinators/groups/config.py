@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -11,21 +10,6 @@ if TYPE_CHECKING:
 
 NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
 """How long a member that has never had a join answer may wait for it."""
-
-
-@dataclass(frozen=True, slots=True)
-class ValueVersions:
-    """The versions of record values that the inter-broker protocol allows to be written."""
-
-    offset: int = 3
-    group: int = 3
-
-    @classmethod
-    def for_protocol(cls, at_least: Callable[[str], bool]) -> ValueVersions:
-        """The versions for an inter-broker protocol. `at_least` tells whether it is at least a named version."""
-        offset = 3 if at_least("2.1-IV1") else 2 if at_least("2.1-IV0") else 1
-        group = 3 if at_least("2.3-IV0") else 2 if at_least("2.1-IV0") else 1 if at_least("0.10.1-IV0") else 0
-        return cls(offset, group)
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +27,6 @@ class GroupConfig:
     commit_timeout_ms: int = 5_000
     commit_required_acks: int = -1
     compression_codec: int = 0
-    versions: ValueVersions = field(default_factory=ValueVersions)
     disconnect_grace_ms: int = 0
 
     def allows_session_timeout(self, timeout_ms: int) -> bool:
@@ -64,6 +47,5 @@ class GroupConfig:
             commit_timeout_ms=config.get_int("offsets.commit.timeout.ms"),
             commit_required_acks=config.get_int("offsets.commit.required.acks"),
             compression_codec=config.get_int("offsets.topic.compression.codec"),
-            versions=ValueVersions.for_protocol(config.version.at_least),
             disconnect_grace_ms=config.get_int("odradek.group.disconnect.grace.ms"),
         )

@@ -1,4 +1,4 @@
-"""Producer ids: taken one by one from a block that the controller (or, with old protocol versions, ZooKeeper) gave.
+"""Producer ids: taken one by one from a block that the controller gave.
 
 The next block is asked for when nine tenths of the current one are used, one request at a time, so that a producer
 rarely has to wait. When there is no id at hand the answer is COORDINATOR_LOAD_IN_PROGRESS, for which requests are held.
@@ -12,8 +12,6 @@ from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
 from odradek.broker.cluster.controller_channel import ControllerChannel
-from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.controller.zk.client import ZkClient
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.allocate_producer_ids import (
@@ -122,36 +120,3 @@ class ControllerBlocks:
                 callback(ProducerIdBlock(response.producer_id_start, response.producer_id_len))
 
         self._channel.send(ApiKey.ALLOCATE_PRODUCER_IDS, build, on_response)
-
-
-class ZooKeeperBlocks:
-    """Every broker takes its blocks from the znode itself (`inter.broker.protocol.version` below 3.0)."""
-
-    def __init__(self, broker_id: int, zk: ZkClient, scheduler: Scheduler) -> None:
-        self._broker_id = broker_id
-        self._zk = zk
-        self._scheduler = scheduler
-
-    def request_block(self, callback: Answer) -> None:
-        def take() -> None:
-            try:
-                block = self._zk.allocate_producer_id_block(self._broker_id)
-            except Exception:
-                logger.exception("could not allocate a producer id block in ZooKeeper")
-                callback(ErrorCode.UNKNOWN_SERVER_ERROR)
-            else:
-                callback(ProducerIdBlock(block.first, block.size))
-
-        self._scheduler.schedule_once("producer-id-block", take)
-
-
-def make_producer_id_source(
-    config: KafkaConfig,
-    channel: ControllerChannel,
-    zk: ZkClient,
-    scheduler: Scheduler,
-    broker_epoch: Callable[[], int],
-) -> BlockSource:
-    if config.version.allocates_producer_ids:
-        return ControllerBlocks(config.broker_id, broker_epoch, channel)
-    return ZooKeeperBlocks(config.broker_id, zk, scheduler)

@@ -16,7 +16,6 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
-from odradek.broker.config.keys.versions import MetadataVersion
 from odradek.broker.replication.availability import can_follow, hurry_topic_id, may_fetch
 from odradek.broker.replication.follower.fetch_states import (
     FetchPhase,
@@ -87,11 +86,10 @@ class FailedPartitions:
 
 @dataclass(frozen=True, slots=True)
 class FollowerSide:
-    """What all fetchers of a broker share: where they write, and how the brokers speak with each other."""
+    """What all fetchers of a broker share: where they write, and whom they tell and ask."""
 
     partitions: Partitions
     traffic: ReplicaTraffic
-    version: MetadataVersion
     on_high_watermark: Callable[[TopicPartition], object]
     rebuilds: Rebuilds | None = None
     report: Callable[[Partition], None] = lambda partition: None
@@ -127,17 +125,12 @@ class ReplicaFetcher:
         self._on_high_watermark = side.on_high_watermark
         self._rebuilds = side.rebuilds
         self.is_listed = side.is_listed
-        self._truncates_on_fetch = side.version.truncates_on_fetch
         self._worker = Worker(name, self.step, clock, interrupt=leader.close, backoff_ms=backoff_ms, workers=workers)
-        followed = self._followed = Followed(
-            self._worker, side.partitions, failed.add, clock, backoff_ms, self._truncates_on_fetch, metrics
-        )
+        followed = self._followed = Followed(self._worker, side.partitions, failed.add, clock, backoff_ms, metrics)
         self._lock, self._states = followed.lock, followed.states
         self._asked_leader = LeaderQueries(leader, followed)
         truncation = Truncation(self._asked_leader, side.report, side.on_set_aside)
-        self._alignment = Alignment(
-            followed, leader, truncation, side.read, CopyComparisons(side.read_all), side.version
-        )
+        self._alignment = Alignment(followed, leader, truncation, side.read, CopyComparisons(side.read_all))
         self._deletions = Deletions(followed.unlocking(side.ask), truncation)
         self._rebuilt: deque[tuple[TopicPartition, int, Finish]] = deque()  # lock-free: single appends and pops
         self._reserves = side.partitions.availability.disks.reserves
@@ -297,7 +290,7 @@ class ReplicaFetcher:
             start,
             max_bytes,
             state.current_leader_epoch,
-            state.last_fetched_epoch if self._truncates_on_fetch else -1,
+            state.last_fetched_epoch,
         )
         return tuple.__new__(FetchPartitionData, item)
 

@@ -96,7 +96,6 @@ class Followed:
         on_failed: Callable[[TopicPartition], None],
         clock: Clock,
         backoff_ms: int,
-        truncates_on_fetch: bool,
         metrics: Metrics,
     ) -> None:
         self.lock = TracedLock()
@@ -111,7 +110,6 @@ class Followed:
         self._on_failed = on_failed
         self._clock = clock
         self._backoff_ms = backoff_ms
-        self._truncates_on_fetch = truncates_on_fetch
 
     def remove(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, PartitionFetchState]:
         removed = {tp: self.states.pop(tp) for tp in partitions if tp in self.states}
@@ -171,7 +169,7 @@ class Followed:
         self.states.put_last(tp, state.with_(fetch_offset=offset, lag=lag, state=phase, last_fetched_epoch=epoch))
 
     def first_state(self, latest_epoch: int | None) -> FetchPhase:
-        return FetchPhase.FETCHING if self._truncates_on_fetch and latest_epoch is not None else FetchPhase.TRUNCATING
+        return FetchPhase.FETCHING if latest_epoch is not None else FetchPhase.TRUNCATING
 
     def partition(self, tp: TopicPartition) -> tuple[Partition | None, PartitionLog | None]:
         """Return the partition and its log, where they exist.

@@ -11,7 +11,6 @@ from struct import Struct
 from typing import Any, Final, NoReturn, Protocol
 
 from odradek.broker.cluster.metadata_cache import Node
-from odradek.broker.config.keys.versions import MetadataVersion
 from odradek.broker.replication.follower.session import Answer, FetchSessionClient
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
 from odradek.log.topic_partition import TopicPartition
@@ -46,8 +45,7 @@ _SLACK_MS: Final = 20
 """The socket's timeout is left as it is while it differs by no more than this from the time that is left."""
 _SILENCE_S: Final = 3
 """TCP doubles its wait after each loss, so after a cut of this length a new connection is quicker than the old one."""
-
-_FIRST_WITH_TAGS = 4
+_FETCH_VERSION, _LIST_OFFSETS_VERSION, _EPOCHS_VERSION = 17, 9, 4
 
 
 class LeaderConnection(PeerConnection):
@@ -197,7 +195,6 @@ class RemoteLeader:
         node: Node,
         broker_id: int,
         fetcher_index: int,
-        version: MetadataVersion,
         settings: FetchSettings,
         clock: Clock,
         broker_epoch: Any,
@@ -215,8 +212,6 @@ class RemoteLeader:
         self.wait_limit_ms: int | None = None
         self._broker_id = broker_id
         self._client_id = f"broker-{broker_id}-fetcher-{fetcher_index}"
-        self._version = version
-        self._fetch_version = version.fetch_request_version
         self._settings = settings
         self._clock = clock
         self._broker_epoch = broker_epoch
@@ -234,7 +229,7 @@ class RemoteLeader:
         self, wanted: Mapping[TopicPartition, FetchPartitionData], changed: Collection[TopicPartition]
     ) -> dict[TopicPartition, Answer]:
         session, settings, limit_ms = self._session, self._settings, self.wait_limit_ms
-        topics, forgotten, version = session.advance(wanted, changed, self._fetch_version)
+        topics, forgotten, version = session.advance(wanted, changed, _FETCH_VERSION)
         wait_ms = settings.max_wait_ms if limit_ms is None else min(limit_ms, settings.max_wait_ms)
         try:
             me = self._broker_id
@@ -263,13 +258,11 @@ class RemoteLeader:
             topics.setdefault(tp.topic, ListOffsetsTopic(name=tp.topic)).partitions.append(
                 ListOffsetsPartition(partition_index=tp.partition, current_leader_epoch=epoch, timestamp=timestamp)
             )
-        version = self._version.list_offsets_request_version
-        response = self._call(ListOffsetsRequest(replica_id=self._broker_id, topics=list(topics.values())), version)
+        request = ListOffsetsRequest(replica_id=self._broker_id, topics=list(topics.values()))
+        response = self._call(request, _LIST_OFFSETS_VERSION)
         return {
             TopicPartition(topic.name, each.partition_index): (
-                ErrorCode.of(each.error_code)
-                if each.error_code
-                else int(each.offset if version >= 1 else next(iter(each.old_style_offsets), -1))
+                ErrorCode.of(each.error_code) if each.error_code else int(each.offset)
             )
             for topic in response.topics
             for each in topic.partitions
@@ -285,7 +278,7 @@ class RemoteLeader:
                 OffsetForLeaderPartition(partition=tp.partition, current_leader_epoch=current_epoch, leader_epoch=epoch)
             )
         request = OffsetForLeaderEpochRequest(replica_id=self._broker_id, topics=list(topics.values()))
-        response = self._call(request, self._version.offset_for_leader_epoch_request_version)
+        response = self._call(request, _EPOCHS_VERSION)
         results: dict[TopicPartition, EpochEndOffset | ErrorCode] = {}
         for answered in response.topics:
             for partition in answered.partitions:
@@ -297,10 +290,8 @@ class RemoteLeader:
         return results
 
     def send_notice(self, notice: DiskNotice) -> Duties | None:
-        if (version := self._version.offset_for_leader_epoch_request_version) < _FIRST_WITH_TAGS:
-            return None
         request = OffsetForLeaderEpochRequest(replica_id=self._broker_id, unknown_tags=tags_of(notice))
-        return carried(self._call(request, version), Duties)
+        return carried(self._call(request, _EPOCHS_VERSION), Duties)
 
     def close(self) -> None:
         self._closed = True

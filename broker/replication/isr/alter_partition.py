@@ -79,7 +79,6 @@ class AlterPartitionManager:
         topic_partition: TopicPartition,
         topic_id: bytes,
         proposal: LeaderAndIsr,
-        controller_epoch: int,
         callback: AlterPartitionCallback,
     ) -> None:
         """Propose; a second proposal for a partition is answered OPERATION_NOT_ATTEMPTED at once."""

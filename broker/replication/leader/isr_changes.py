@@ -189,7 +189,6 @@ def _submit(partition: Partition, pending: IsrState) -> None:
         partition.topic_partition,
         partition.topic_id,
         proposal,
-        partition.controller_epoch,
         lambda answer: when_free(partition, partial(_on_answer, partition, pending, answer)),
     )
 

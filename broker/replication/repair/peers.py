@@ -31,7 +31,7 @@ from odradek.timer.clock import Clock
 
 NO_ANSWER = (OSError, ApiError, ProtocolError)
 Batches = Generator[RecordBatch | LegacyBatch, None, None]
-_FIRST_FLEXIBLE = 4
+_EPOCHS_VERSION = 4
 _LAST_FETCH_BY_NAME, _LAST_WITH_REPLICA_ID = 12, 14
 _WAIT_MS = 500
 _REUSE_MS = 200
@@ -79,30 +79,22 @@ class Peers:
 
         None from Apache Kafka and earlier releases. Raises `NO_ANSWER`, also if it cannot read its log.
         """
-        version, (topic, number) = (
-            self._config.version.offset_for_leader_epoch_request_version,
-            partition.topic_partition,
-        )
-        if version < _FIRST_FLEXIBLE:
-            return None
+        topic, number = partition.topic_partition
         asked = OffsetForLeaderTopic(topic=topic, partitions=[OffsetForLeaderPartition(partition=number)])
         request = OffsetForLeaderEpochRequest(replica_id=self._config.broker_id, topics=[asked], unknown_tags=MARK)
         with self._connection(broker) as connection:
-            summary = carried(connection.call(request, version).topics[0].partitions[0], LogSummary)
+            summary = carried(connection.call(request, _EPOCHS_VERSION).topics[0].partitions[0], LogSummary)
         if summary is not None and not summary.is_readable:
             raise ApiError(ErrorCode.REPLICA_NOT_AVAILABLE)
         return summary
 
     def epoch_end(self, tp: TopicPartition, leader: int, leader_epoch: int, epoch: int) -> EpochEndOffset:
         """Where `epoch` ends in the leader's log, with its `LogSummary` if it tells one. Raises `NO_ANSWER`."""
-        version = self._config.version.offset_for_leader_epoch_request_version
         wanted = OffsetForLeaderPartition(partition=tp.partition, current_leader_epoch=leader_epoch, leader_epoch=epoch)
         topics = [OffsetForLeaderTopic(topic=tp.topic, partitions=[wanted])]
-        request = OffsetForLeaderEpochRequest(replica_id=self._config.broker_id, topics=topics)
-        if version >= _FIRST_FLEXIBLE:
-            request.unknown_tags = MARK
+        request = OffsetForLeaderEpochRequest(replica_id=self._config.broker_id, topics=topics, unknown_tags=MARK)
         with self._connection(leader) as connection:
-            answer: EpochEndOffset = connection.call(request, version).topics[0].partitions[0]
+            answer: EpochEndOffset = connection.call(request, _EPOCHS_VERSION).topics[0].partitions[0]
         if answer.error_code:
             raise ApiError(ErrorCode.of(answer.error_code))
         return answer
@@ -162,8 +154,8 @@ class Peers:
         Apache Kafka and earlier releases ask these for the permission to read, so a refusal leads to the next id.
         """
         readers, wait_ms = ([FUTURE_REPLICA_ID], 0) if to_log_end else ([], _WAIT_MS)
-        (topic, number), version = partition.topic_partition, self._config.version.fetch_request_version
-        version = min(version, _LAST_FETCH_BY_NAME if partition.topic_id == ZERO_UUID else _LAST_WITH_REPLICA_ID)
+        topic, number = partition.topic_partition
+        version = _LAST_FETCH_BY_NAME if partition.topic_id == ZERO_UUID else _LAST_WITH_REPLICA_ID
         wanted = FetchPartition(partition=number, fetch_offset=offset, partition_max_bytes=max_bytes)
         topics = [FetchTopic(topic=topic, topic_id=partition.topic_id, partitions=[wanted])]
         for replica_id in (*readers, DEBUGGING_REPLICA_ID, self._config.broker_id):

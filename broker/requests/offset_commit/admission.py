@@ -12,7 +12,7 @@ from odradek.broker.coordinators.groups.group_offsets import Committer, OffsetAn
 from odradek.broker.coordinators.groups.offsets.commits import Offsets, Results
 from odradek.broker.internal_topic_names import partition_for
 from odradek.broker.requests.caches.decisions import Decision, Decisions
-from odradek.broker.requests.checks.groups import commit_errors, require_static_members
+from odradek.broker.requests.checks.groups import commit_errors
 from odradek.broker.requests.contract import Budget
 from odradek.broker.requests.registry import Call
 from odradek.log.config import MAX_INT64
@@ -93,8 +93,7 @@ def row_of(request: Request) -> tuple[Any, ...]:
 
 def check(call: Call[Any], commit: Commit, snapshot: MetadataSnapshot, now_ms: int) -> None:
     """Sort the partitions into `offsets`, `refused` and `unknown`. Raises ApiError if all are refused alike."""
-    _, _, _, instance_id, retention_ms, topics = row_of(commit.request)
-    require_static_members(call, instance_id)
+    _, _, _, _, retention_ms, topics = row_of(commit.request)
     # For ever is often the largest number; Kafka's sum overflows then.
     expiry = None if retention_ms == -1 else min(now_ms + retention_ms, MAX_INT64)
     offsets: dict[TopicPartition, OffsetAndMetadata] = {}

@@ -101,17 +101,11 @@ class AclAuthorizer:
         *,
         super_users: frozenset[str] = frozenset(),
         allow_if_no_acl: bool = False,
-        knows_prefixes: bool = True,
         workers: Workers | None = None,
     ) -> None:
-        """Build the authorizer, which has no ACLs until `start`.
-
-        `knows_prefixes` says that `inter.broker.protocol.version` is 2.0-IV1 or newer, so that every broker understands
-        prefixed ACLs.
-        """
+        """Build the authorizer, which has no ACLs until `start`."""
         self._zk = zk
         self._super_users = super_users
-        self._knows_prefixes = knows_prefixes
         self._index = AclIndex(allow_if_no_acl)
         self._store = AclStore(zk, clock, self._index.put, workers)
 
@@ -226,7 +220,6 @@ class AclAuthorizer:
             or pattern.pattern_type not in (LITERAL, PREFIXED)
             or entry.operation not in OPERATION_NAMES
             or entry.permission not in PERMISSION_NAMES
-            or (pattern.pattern_type == PREFIXED and not self._knows_prefixes)
             or "/" in pattern.name
         ):
             return ApiError(ErrorCode.INVALID_REQUEST, "Failed to create ACL")

@@ -145,7 +145,6 @@ def make_authorizer(
         clock,
         super_users=super_users,
         allow_if_no_acl=originals.get(ALLOW_IF_NO_ACL, "false").strip().lower() == "true",
-        knows_prefixes=config.version.at_least("2.0-IV1"),
         workers=workers,
     )
     made.start()

@@ -52,14 +52,14 @@ class BrokerZnodes(ZnodeAccess):
             if not found.ok:
                 self.create_recursive(path, None, fail_if_exists=False)
 
-    def register_broker(self, broker: BrokerInfo, json_version: int, timestamp_ms: int) -> int:
+    def register_broker(self, broker: BrokerInfo, timestamp_ms: int) -> int:
         """Create `/brokers/ids/N`; returns the broker epoch (czxid).
 
         A znode left by this process's own expired session is replaced. Raises `BrokerIdInUseError` if another session
         owns the id: after a crash that lasts until the old session times out.
         """
         path = paths.broker_id(broker.id)
-        data = encode_broker(broker, json_version, timestamp_ms)
+        data = encode_broker(broker, timestamp_ms)
         # Created empty and set in one transaction: the stat of the second operation carries the czxid.
         create = (Create(path, None, ephemeral=True), SetData(path, data, 0))
         while True:
@@ -95,9 +95,9 @@ class BrokerZnodes(ZnodeAccess):
         logger.info("Registered broker %d with epoch %d", broker.id, epoch)
         return epoch
 
-    def update_broker(self, broker: BrokerInfo, json_version: int, timestamp_ms: int) -> None:
+    def update_broker(self, broker: BrokerInfo, timestamp_ms: int) -> None:
         """Rewrite an existing registration (changed listeners); the broker epoch stays."""
-        self._checked(SetData(paths.broker_id(broker.id), encode_broker(broker, json_version, timestamp_ms)))
+        self._checked(SetData(paths.broker_id(broker.id), encode_broker(broker, timestamp_ms)))
 
     def endpoint_conflict(self, broker: BrokerInfo) -> str | None:
         """The first `host:port` of `broker` that another id has registered, with that id; None if there is none."""

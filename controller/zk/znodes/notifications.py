@@ -16,7 +16,6 @@ from odradek.controller.zk.znodes.payloads import (
     decode_producer_id_block,
     encode_feature,
     encode_log_dir_event,
-    encode_partitions,
     encode_producer_id_block,
 )
 from odradek.log.topic_partition import TopicPartition
@@ -32,12 +31,11 @@ class ProducerIdsExhaustedError(Exception):
 class NotificationZnodes(ZnodeAccess):
     """Typed access to notifications, producer id blocks and features."""
 
-    def propagate_isr_changes(self, partitions: Sequence[TopicPartition]) -> None:
-        """Tell the controller which states this leader wrote (`inter.broker.protocol.version` below 2.7-IV2)."""
-        self.create_sequential(f"{paths.ISR_CHANGES}/{paths.ISR_CHANGE_PREFIX}", encode_partitions(partitions))
-
     def isr_change_names(self) -> list[str]:
-        """Names of the pending ISR change notifications. Arms the child watch if a handler is registered."""
+        """Names of the pending ISR change notifications. Arms the child watch if a handler is registered.
+
+        They are from leaders that write their states themselves: Kafka's or an earlier release's, below protocol 2.7.
+        """
         return sorted(self.children(paths.ISR_CHANGES))
 
     def isr_changes(self, names: Sequence[str]) -> list[TopicPartition]:

@@ -142,25 +142,21 @@ class BrokerInfo:
         return next((item for item in self.endpoints if item.listener_name == listener_name), None)
 
 
-def encode_broker(broker: BrokerInfo, version: int, timestamp_ms: int) -> bytes:
-    """Registration JSON of `version` 2, 4 or 5 (see `broker_registration_version`)."""
+def encode_broker(broker: BrokerInfo, timestamp_ms: int) -> bytes:
+    """The JSON of a registration, in version 5."""
     plaintext = next((item for item in broker.endpoints if item.security_protocol == "PLAINTEXT"), None)
     value: dict[str, Any] = {
-        "version": version,
+        "version": 5,
         "host": plaintext.host if plaintext else None,
         "port": plaintext.port if plaintext else -1,
         "jmx_port": broker.jmx_port,
         "timestamp": str(timestamp_ms),
         "endpoints": [item.connection_string for item in broker.endpoints],
     }
-    if version >= 3 and broker.rack is not None:
+    if broker.rack is not None:
         value["rack"] = broker.rack
-    if version >= 4:
-        value["listener_security_protocol_map"] = {
-            item.listener_name: item.security_protocol for item in broker.endpoints
-        }
-    if version >= 5:
-        value["features"] = {name: dict(levels) for name, levels in broker.features.items()}
+    value["listener_security_protocol_map"] = {item.listener_name: item.security_protocol for item in broker.endpoints}
+    value["features"] = {name: dict(levels) for name, levels in broker.features.items()}
     return encode_object(value)
 
 
@@ -563,6 +559,10 @@ def decode_producer_id_block(data: bytes | None) -> ProducerIdBlock | None:
     except ValueError as error:
         raise PayloadError(f"{what}: {error}") from error
     return ProducerIdBlock(checked_int(_required(value, "broker", what), what), first, last)
+
+
+FEATURE_VERSION = 2
+"""The version of `/feature` that is written."""
 
 
 @dataclass(frozen=True, slots=True)

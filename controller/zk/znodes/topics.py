@@ -176,22 +176,6 @@ class TopicZnodes(ZnodeAccess):
             for (partition, state), answer in zip(states.items(), answers, strict=True)
         }
 
-    def set_partition_state_as_leader(self, partition: TopicPartition, state: PartitionState) -> PartitionState | None:
-        """A leader's own ISR write (`inter.broker.protocol.version` below 2.7-IV2): the new state or None if refused.
-
-        A write whose answer was lost is recognised by its content.
-        """
-        path, data = paths.partition_state(partition), encode_partition_state(state)
-        written = _written(state, self._one(SetData(path, data, state.partition_epoch)))
-        if isinstance(written, PartitionState):
-            return written
-        if written is Code.NO_NODE:
-            return None
-        if written is not Code.BAD_VERSION:
-            raise ZkError(written, path)
-        found = self.partition_states([partition]).get(partition)
-        return found if found is not None and encode_partition_state(found) == data else None
-
     # -- deletion ----------------------------------------------------------------------------------------------------
 
     def create_delete_topic(self, topic: str) -> None:

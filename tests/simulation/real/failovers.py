@@ -34,15 +34,9 @@ SHRINK_MS = 3_000
 """By then a leader has proposed to drop a follower that lags."""
 
 
-def unchecked(steps):
-    SCRIPTS[steps.__name__] = steps
-    return steps
-
-
 def script(steps):
     """Adds a script that runs under the checks. After its steps all replicas must be whole, and know their roles."""
 
-    @unchecked
     @wraps(steps)
     def checked(site):
         cluster, history = site.cluster, History(site.cluster.note)
@@ -59,6 +53,7 @@ def script(steps):
         site.produce(2)
         site.check_whole(*znodes.replicas(*TP))
 
+    SCRIPTS[steps.__name__] = checked
     return checked
 
 
@@ -325,15 +320,6 @@ def a_former_leader_returns_to_a_longer_log(site):
 @script
 def a_former_leader_returns_with_an_uncommitted_tail(site):
     _diverge(site)
-
-
-@unchecked
-def a_former_leader_asks_for_the_end_of_its_epoch(site):
-    """Before 2.7 no fetch tells where logs diverge. Leaders write their ISRs themselves, which a check refuses."""
-    site.cluster.config = CONFIG | {"inter.broker.protocol.version": "2.6"}
-    _diverge(site)
-    site.start(1)
-    site.check_whole(1, 2, 3)
 
 
 @script

@@ -10,7 +10,6 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from odradek.controller.config import ControllerConfig
 from odradek.controller.zk.ops import Delete, SetData
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.eligible import eligibility_path
@@ -308,7 +307,7 @@ def followers_set_aside_what_an_unclean_election_gives_up(site):
 
 @script
 def followers_set_aside_under_a_controller_that_takes_no_reports(site):
-    site.patch(ControllerConfig, "takes_reports", False)
+    site.ignore_reports()
     site.begin()
     site.stop(2, 3, 1)
     site.wipe()
@@ -347,7 +346,7 @@ def an_unclean_election_deletes_nothing_above_a_stale_high_watermark(site):
 
 @script
 def followers_with_a_stale_high_watermark_set_aside_in_a_mixed_cluster(site):
-    site.patch(ControllerConfig, "takes_reports", False)
+    site.ignore_reports()
     site.begin()
     site.kill(1, 2, 3, 4)
     site.wipe()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from odradek.controller.channel.request_batch import Outbox
-from odradek.controller.config import ControllerConfig
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.znodes import paths
 from odradek.controller.zk.znodes.restore_mark import try_mark
@@ -232,7 +231,7 @@ def two_return_together_and_the_third_has_never_run(site):
 
 @script
 def the_last_in_sync_replica_is_unmounted_under_a_controller_that_takes_no_reports(site):
-    site.patch(ControllerConfig, "takes_reports", False)
+    site.ignore_reports()
     site.begin(10)
     site.stop(2, 3, 1)
     disks = _unmount(site, 1)

@@ -8,7 +8,6 @@ from types import SimpleNamespace
 
 from odradek.broker.replication.repair.attempt import Attempt
 from odradek.broker.replication.repair.peers import Peers
-from odradek.controller.config import ControllerConfig
 from odradek.log.directory.admission import State
 from odradek.log.files.checkpoint import START_CHECKPOINT
 from odradek.log.files.damage_file import Damage
@@ -388,7 +387,7 @@ def damage_that_only_a_seal_shows_outlasts_a_loss_of_power(site):
 @script
 def coordinators_load_again_after_a_repair_in_place(site):
     """Under a controller that takes no reports, the damaged replica stays the leader."""
-    site.patch(ControllerConfig, "takes_reports", False)
+    site.ignore_reports()
     _begin(site)
     for tp in (OFFSETS, TRANSACTIONS):
         leader = site.cluster.state_of(tp).leader

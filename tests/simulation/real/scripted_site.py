@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import contextmanager
 from pathlib import Path
 
+from odradek.controller.brokers import changes
 from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.create_topics import (
@@ -85,6 +86,10 @@ class Site:
             broker.kill()
         for broker in brokers:
             self.cluster.zookeeper.expire(broker.session.session_id)
+
+    def ignore_reports(self):
+        """Like Apache Kafka's, the controller then knows of no broker that reports on its replicas."""
+        self.patch(changes, "current_registrations", lambda *_: {})
 
     def isolate_leader(self):
         """Broker 1 gets records that no follower has."""

@@ -45,8 +45,8 @@ def make(make_client: Callable[..., ZkClient]) -> Iterator[Callable[..., Harness
     """Make controllers of brokers on the chroot of this test."""
     made: list[Harness] = []
 
-    def build(version: str = "3.9", broker_id: int = 1, **options: object) -> Harness:
-        harness = Harness(make_client, version, broker_id, **options)
+    def build(broker_id: int = 1, **options: object) -> Harness:
+        harness = Harness(make_client, broker_id, **options)
         made.append(harness)
         return harness
 

@@ -10,7 +10,6 @@ from typing import Any
 
 from kazoo.protocol.states import Callback
 
-from odradek.broker.config.keys.versions import MetadataVersion
 from odradek.controller.config import ControllerConfig
 from odradek.controller.controller import Controller
 from odradek.controller.topics.admin import AdminZkClient
@@ -173,7 +172,7 @@ def metadata(sent: Sent) -> dict[TopicPartition, UpdateMetadataPartitionState]:
 class Harness:
     """One controller candidate (broker 1 unless told otherwise) and sessions that play the other brokers."""
 
-    def __init__(self, make_client: MakeClient, version: str = "3.9", broker_id: int = 1, **options: Any) -> None:
+    def __init__(self, make_client: MakeClient, broker_id: int = 1, **options: Any) -> None:
         self.make_client = make_client
         self.clock = ManualClock()
         self.chance = SystemChance()
@@ -182,8 +181,8 @@ class Harness:
         self.channels = RecordingChannels()
         self.zk = make_client()
         self.zk.create_startup_paths()
-        self.config = ControllerConfig(broker_id, MetadataVersion(version), **options)
-        self.admin = AdminZkClient(self.zk, chance=self.chance, use_topic_ids=self.config.uses_topic_ids)
+        self.config = ControllerConfig(broker_id, **options)
+        self.admin = AdminZkClient(self.zk, chance=self.chance)
         self.sessions: dict[int, ZkClient] = {broker_id: self.zk}
         self.epochs: list[int] = []
         self.info = broker_info(broker_id)
@@ -220,7 +219,7 @@ class Harness:
         client = self.sessions.setdefault(broker_id, self.zk)
         if client is self.zk and broker_id != self.config.broker_id:
             client = self.sessions[broker_id] = self.make_client()
-        return client.register_broker(broker_info(broker_id), 5, 1000)
+        return client.register_broker(broker_info(broker_id), 1000)
 
     def kill(self, broker_id: int) -> None:
         """A broker's session ends."""
@@ -272,7 +271,7 @@ class Harness:
     def create_topic(self, topic: str, assignment: dict[int, list[int]], **config: str) -> None:
         """Write the znodes of a topic, also one that the admin client would refuse, and wait for the controller."""
         self.zk.set_config(f"topics/{topic}", {name.replace("_", "."): value for name, value in config.items()})
-        self.zk.create_topic(topic, new_uuid(self.chance) if self.config.uses_topic_ids else None, assignment)
+        self.zk.create_topic(topic, new_uuid(self.chance), assignment)
         wanted = [TopicPartition(topic, number) for number in assignment]
         self.run_until(lambda: all(item in self.context.leadership for item in wanted), f"creation of {topic}")
         self.settle()

@@ -33,6 +33,7 @@ from odradek.network.protocol.messages.list_partition_reassignments import ListP
 from odradek.network.protocol.messages.stop_replica import StopReplicaRequest
 from odradek.network.protocol.messages.update_features import UpdateFeaturesRequest
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataRequest
+from tests.support.znodes import change_isr_as_old_leader, notify_isr_change
 from tests.unit.controller.harness import Harness, broker_info, leaderships, stopped, tp
 
 MakeHarness = Callable[..., Harness]
@@ -116,7 +117,7 @@ def test_a_broker_without_partitions_leaves(cluster: Harness) -> None:
 
 def test_changed_endpoints_are_told(cluster: Harness) -> None:
     cluster.take()
-    moved = encode_broker(broker_info(7), 5, 1)
+    moved = encode_broker(broker_info(7), 1)
     cluster.zk.session.submit([SetData(paths.broker_id(2), moved)])
     cluster.run_until(lambda: cluster.context.brokers[2].endpoints[0].port == 9007, "modification")
     assert {(item.broker, type(item.request)) for item in cluster.take()} == {
@@ -344,14 +345,12 @@ def test_who_was_away_since_the_leader_found_it_in_sync_does_not_join(cluster: H
 
 
 def test_isr_change_notifications_of_old_leaders(make: MakeHarness) -> None:
-    harness = make("2.6")
+    harness = make()
     harness.start(2)
     harness.create_topic("t", {0: [1, 2]})
-    assert harness.sent(LeaderAndIsrRequest)[0].version == 4
-    assert harness.sent(UpdateMetadataRequest)[0].version == 6
     harness.take()
-    harness.zk.set_partition_state_as_leader(tp("t-0"), PartitionState(1, 0, (1,), 1, partition_epoch=0))
-    harness.zk.propagate_isr_changes([tp("t-0"), tp("gone-0")])
+    notify_isr_change(harness.zk, [tp("gone-0")])
+    change_isr_as_old_leader(harness.zk, tp("t-0"), PartitionState(1, 0, (1,), 1))
     harness.run_until(lambda: harness.context.leadership[tp("t-0")].isr == (1,), "notification")
     assert harness.told(UpdateMetadataRequest, tp("t-0"))[2].isr == [1]
     assert harness.zk.isr_change_names() == []

@@ -14,6 +14,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrRequest
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataRequest
+from tests.support.znodes import put
 from tests.unit.controller.harness import Harness, broker_info, tp
 from tests.unit.controller.zk.kazoo.test_session import expire
 
@@ -58,12 +59,13 @@ def test_first_election(cluster: Harness) -> None:
     assert request.broker_epoch == cluster.context.brokers[1].epoch
 
 
-def test_old_ibp_disables_features(make: MakeHarness) -> None:
-    harness = make("2.6")
+def test_features_that_an_old_controller_has_disabled_are_enabled(make: MakeHarness) -> None:
+    harness = make()
+    put(harness.zk, paths.FEATURE, b'{"features":{},"version":1,"status":0}')
     harness.start()
     feature = harness.zk.read(paths.FEATURE)
     assert feature is not None
-    assert json.loads(feature[0] or b"") == {"features": {}, "version": 1, "status": 0}
+    assert json.loads(feature[0] or b"") == {"features": {}, "version": 2, "status": 1}
 
 
 def test_the_other_candidate_waits_and_takes_over(make: MakeHarness) -> None:
@@ -197,7 +199,7 @@ def test_an_id_that_another_process_took_while_the_session_was_lost_is_registere
     old_epoch = cluster.context.brokers[1].epoch
     expire(zookeeper, cluster.zk)
     other = cluster.make_client()
-    assert other.register_broker(broker_info(1), 5, 1000) > old_epoch
+    assert other.register_broker(broker_info(1), 1000) > old_epoch
 
     def held() -> list[str]:
         return [record.getMessage() for record in caplog.records if "is already registered" in record.getMessage()]

@@ -48,8 +48,7 @@ class Loaded:
     def __init__(self, make: Make, label: str) -> None:
         self.before = DUMPS[label]
         self.live = sorted(int(path.rpartition("/")[2]) for path in self.before if "/brokers/ids/" in path)
-        version = "2.6" if label.startswith("ibp_") else "3.9"
-        self.harness = make(version, broker_id=self.live[0], auto_leader_rebalance_enable=False)
+        self.harness = make(broker_id=self.live[0], auto_leader_rebalance_enable=False)
         self._load()
 
     def _load(self) -> None:
@@ -129,14 +128,20 @@ def test_a_cluster_at_rest_is_taken_over_and_left_alone(make: Make, label: str) 
             assert context.partition_state(partition) is PartitionStatus.OFFLINE
         else:
             assert context.partition_state(partition) is PartitionStatus.ONLINE
-    # Every other znode is as it was.
+    # Every other znode is as it was, but a cluster at protocol 2.6 gets features and topic ids.
     for path, znode in loaded.znodes.items():
         if path.startswith(("/brokers/ids/", "/controller")) or path == "/" or path in stuck:
             continue
         found = harness.zk.read(path)
         assert found is not None, path
         data = None if found[0] is None else found[0].decode()
-        assert data == znode["data"], path
+        if label.startswith("ibp_") and path == "/feature":
+            assert json.loads(data) == {"version": 2, "status": 1, "features": {}}
+        elif label.startswith("ibp_") and path.removeprefix("/brokers/topics/") in topics:
+            given, before = json.loads(data), json.loads(znode["data"])
+            assert (bool(given["topic_id"]), given["partitions"]) == (True, before["partitions"])
+        else:
+            assert data == znode["data"], path
     # Each live broker is told all its replicas, and everything by UpdateMetadata.
     for broker in loaded.live:
         told = {partition for sent in harness.sent(LeaderAndIsrRequest, broker) for partition in leaderships(sent)}

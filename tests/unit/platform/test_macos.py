@@ -82,7 +82,7 @@ def test_a_peer_that_has_gone_is_noticed_without_poll(monkeypatch):
 def test_a_topic_in_another_letter_case_is_refused_where_the_file_system_ignores_it(tmp_path):
     zk = SimpleNamespace(topic_names=lambda: ["orders"], topic_marked_for_deletion=lambda _: False)
     zk.topic_exists = lambda _: False
-    admin = _LocalAdmin([str(tmp_path)], zk, chance=None, use_topic_ids=True, validate_topic_config=lambda _: None)
+    admin = _LocalAdmin([str(tmp_path)], zk, chance=None, validate_topic_config=lambda _: None)
     admin.validate_new_topic("Orders", {0: [0]}, {})
     (tmp_path / "META.PROPERTIES").touch()
     admin.validate_new_topic("Prices", {0: [0]}, {})

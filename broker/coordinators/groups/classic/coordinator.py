@@ -124,7 +124,7 @@ class ClassicGroupCoordinator:
             self.sync_group(request, callback)
 
         self._rebalancer.restart_session(group, group.members[request.member_id])
-        value = group_value(group, group.current_assignment(), self._config.versions.group)
+        value = group_value(group, group.current_assignment())
         self._writer.store_group(group.group_id, value, stored)
 
     def _store_assignment(self, group: ClassicGroup, request: SyncRequest) -> None:
@@ -143,7 +143,7 @@ class ClassicGroupCoordinator:
                     reason = f"the assignment was not stored: {error.name}"
                     self._rebalancer.fire(group, Event.ASSIGNMENT_LOST, Occasion(reason, error))
 
-        value = group_value(group, complete, self._config.versions.group)
+        value = group_value(group, complete)
         self._writer.store_group(group.group_id, value, stored)
 
     def heartbeat(self, request: HeartbeatRequest) -> ErrorCode:

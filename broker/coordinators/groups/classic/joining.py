@@ -187,7 +187,7 @@ class Joining:
                     else:
                         self._answer_replacement(group, member, old_leader, request.skips_assignment)
 
-            value = group_value(group, group.current_assignment(), self._config.versions.group)
+            value = group_value(group, group.current_assignment())
             self._writer.store_group(group.group_id, value, stored)
 
     def _answer_replacement(self, group: ClassicGroup, member: Member, old_leader: str, skips_assignment: bool) -> None:

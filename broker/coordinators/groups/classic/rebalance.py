@@ -130,7 +130,7 @@ class Rebalancer:
     def _become_empty(self, group: ClassicGroup, _: Occasion) -> None:
         group.next_generation()
         logger.info("group %s is empty at generation %d", group.group_id, group.generation_id)
-        value = group_value(group, {}, self._config.versions.group)
+        value = group_value(group, {})
         self._writer.store_group(group.group_id, value, lambda _: None)
 
     def _watch_joins(self, operation: DelayedOperation, group: ClassicGroup) -> None:

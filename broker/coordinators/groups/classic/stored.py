@@ -1,6 +1,6 @@
 """A classic group as its value in `__consumer_offsets`.
 
-Version 3 is written, or an older one if the inter-broker protocol version requires it. Every version is read.
+Version 3 is written, and every version is read.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from odradek.network.protocol.messages.group_metadata_value import GroupMetadata
 from odradek.timer.clock import Clock
 
 
-def group_value(group: ClassicGroup, assignment: Mapping[str, bytes], version: int = 3) -> bytes:
+def group_value(group: ClassicGroup, assignment: Mapping[str, bytes]) -> bytes:
     """Value of a group: members with their metadata for the elected protocol and the given assignments."""
     protocol = group.protocol_name
     members = [
@@ -39,7 +39,7 @@ def group_value(group: ClassicGroup, assignment: Mapping[str, bytes], version: i
         leader=group.leader_id,
         current_state_timestamp=-1 if group.current_state_timestamp is None else group.current_state_timestamp,
         members=members,
-    ).encode_versioned(version)
+    ).encode_versioned(3)
 
 
 def decode_group_value(

@@ -188,7 +188,7 @@ class Migration:
         classic.generation_id = group.epoch if generation_id is None else generation_id
         assignment = classic.current_assignment()
         entries: list[Entry] = [(key, None) for key in group.record_keys()]
-        value = group_value(classic, assignment, self._config.versions.group)
+        value = group_value(classic, assignment)
         entries.append((keys.classic_group(classic.group_id), value))
         at_once: list[ErrorCode] = []
         self._writer.write_records(group.group_id, entries, at_once.append)

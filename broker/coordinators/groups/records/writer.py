@@ -137,7 +137,7 @@ class GroupWriter:
             self._log.append_group(partition, batches, config.commit_required_acks, config.commit_timeout_ms)
 
     def _offset_version(self) -> int:
-        return values.TOPIC_ID_VERSION if self._has_kafka4() else self._config.versions.offset
+        return values.TOPIC_ID_VERSION if self._has_kafka4() else values.PLAIN_VERSION
 
     def _append(
         self,

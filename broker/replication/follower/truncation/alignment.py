@@ -12,7 +12,6 @@ from contextlib import suppress
 from functools import partial
 from typing import TypeVar
 
-from odradek.broker.config.keys.versions import MetadataVersion
 from odradek.broker.replication.follower.fetch_states import FetchPhase, NextFetch, PartitionFetchState
 from odradek.broker.replication.follower.followed import Followed, SupersededError
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
@@ -55,7 +54,6 @@ class Alignment:
         truncation: Truncation,
         read: ReadBatch,
         copies: CopyComparisons,
-        version: MetadataVersion,
     ) -> None:
         self._followed = followed
         self._lock, self._states = followed.lock, followed.states
@@ -64,7 +62,6 @@ class Alignment:
         self._cuts = FollowerCuts(truncation)
         self._histories = Histories(followed.unlocking(read), truncation)
         self._copies = copies
-        self._version = version
 
     def settle(self, wanted: NextFetch, now: int) -> bool:
         """Truncates and compares the logs that are due. Returns whether another round should follow at once."""
@@ -80,7 +77,7 @@ class Alignment:
                     continue
                 _, log = self._followed.partition(tp)
                 latest = None if log is None else epoch_to_compare(log)
-                if latest is not None and self._version.uses_offset_for_leader_epoch:
+                if latest is not None:
                     asked[tp] = (state.current_leader_epoch, latest)
                 else:
                     with suppress(SupersededError):
@@ -192,9 +189,8 @@ class Alignment:
         if not is_cut:
             self._followed.delay(tp)
             return
-        done = target.completed or self._version.truncates_on_fetch
-        log, phase = partition.log or log, FetchPhase.FETCHING if done else FetchPhase.TRUNCATING
-        self._followed.restart_at(tp, state, log, min(target.offset, log.log_end_offset), state.lag, phase)
+        log = partition.log or log
+        self._followed.restart_at(tp, state, log, min(target.offset, log.log_end_offset), state.lag)
 
     def _cut(self, partition: Partition, log: PartitionLog, offset: int, leader_high_watermark: int) -> bool:
         """Truncate the log at `offset`. Returns False if it keeps its records for now."""

@@ -45,7 +45,7 @@ def test_a_deletion_that_needs_an_offline_broker_is_not_awaited(tmp_path, chroot
         with socket.create_server(("127.0.0.1", 0)) as silent, zookeeper_client(chroot) as zk:
             endpoint = EndPoint("PLAINTEXT", *silent.getsockname(), "PLAINTEXT")
             second = replace(broker.context.controller.broker_info, id=2, endpoints=(endpoint,))
-            zk.create("/brokers/ids/2", encode_broker(second, 5, 0), ephemeral=True)
+            zk.create("/brokers/ids/2", encode_broker(second, 0), ephemeral=True)
             eventually(lambda: cache.is_alive(2))
             broker.context.zk_admin.create_topic("orders", {0: [1, 2]})
             eventually(lambda: cache.contains_topic("orders"))

@@ -8,7 +8,7 @@ from odradek.broker.config.kafka_config import KafkaConfig, read_properties
 from odradek.broker.config.keys.broker import BROKER_KEYS
 from odradek.broker.config.keys.definition import ConfigError, parse_value
 from odradek.broker.config.keys.topic import TOPIC_KEYS
-from odradek.broker.config.keys.versions import MetadataVersion, resolve_version
+from odradek.broker.config.keys.versions import resolve_version
 from odradek.broker.config.listeners import SECURITY_PROTOCOLS, parse_endpoints
 from odradek.broker.config.topic_config import topic_defaults, validate_topic_overrides
 
@@ -186,11 +186,6 @@ def test_versions() -> None:
     assert resolve_version("0.10.1") == "0.10.1-IV2"
     with pytest.raises(ValueError):
         resolve_version("3.9-IV7")
-    old, new = MetadataVersion("2.6"), MetadataVersion("3.9")
-    assert (old.fetch_request_version, new.fetch_request_version) == (11, 17)
-    assert (old.offset_for_leader_epoch_request_version, old.uses_alter_partition) == (3, False)
-    assert new.uses_alter_partition
-    assert new.uses_topic_ids
 
 
 def test_a_file_that_is_no_text_is_named(tmp_path: Path) -> None:

@@ -138,6 +138,7 @@ def other_value(name: str) -> str:
         "ssl.trustmanager.algorithm": "SunX509",
         "auto.include.jmx.reporter": "false",
         "log.message.format.version": "2.8",
+        "inter.broker.protocol.version": "3.8",
         "group.coordinator.cached.buffer.max.bytes": "600000",
         "share.coordinator.cached.buffer.max.bytes": "600000",
     }
@@ -155,6 +156,11 @@ def test_refused(name: str) -> None:
 def test_warned(name: str) -> None:
     config = KafkaConfig({**BASE, name: other_value(name)})
     assert list(warnings(config.originals)) == [f"{name} is not honoured: {NOT_HONOURED[name].instead}"]
+
+
+@pytest.mark.parametrize("text", ["3.9", " 3.9.1 ", "3.9-IV0"])
+def test_every_spelling_of_the_spoken_protocol_is_honoured(text):
+    assert list(warnings({"inter.broker.protocol.version": text})) == []
 
 
 def test_default_values_do_no_harm() -> None:

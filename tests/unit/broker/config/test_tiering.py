@@ -62,13 +62,9 @@ def test_what_a_tiered_topic_needs_of_the_cluster(settings, has_feature, message
         validate_topic_overrides(TIERED, config(settings), has_tiering=has_feature)
 
 
-@pytest.mark.parametrize(
-    ("settings", "message"),
-    [({"odradek.remote.store": ""}, "needs odradek.remote.store"), ({"inter.broker.protocol.version": "3.6"}, "3.9")],
-)
-def test_what_the_switch_needs(settings, message):
-    with pytest.raises(ConfigError, match=message):
-        config(ON | settings)
+def test_the_switch_needs_a_store():
+    with pytest.raises(ConfigError, match=r"needs odradek\.remote\.store"):
+        config(ON | {"odradek.remote.store": ""})
 
 
 def test_only_a_broker_with_a_store_supports_the_feature():

@@ -83,7 +83,7 @@ def diverge_others(broker):
     manager = broker.manager
     answers = dict.fromkeys(OTHERS, Answer(diverging_epoch=(0, 3)))
     leader = SimpleNamespace(fetch=lambda *_: answers, close=lambda: None)
-    side = FollowerSide(manager.partitions, manager.traffic, manager.config.version, lambda _: None)
+    side = FollowerSide(manager.partitions, manager.traffic, lambda _: None)
     fetcher = ReplicaFetcher("fetcher", leader, side, FailedPartitions(), broker.clock, 100, 1 << 20)
     fetcher.add(dict.fromkeys(OTHERS, InitialFetchState(TOPIC_ID, SimpleNamespace(id=2), 1, 5)))
     fetcher.step()

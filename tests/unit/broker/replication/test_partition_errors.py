@@ -22,18 +22,19 @@ from odradek.network.protocol.messages.stop_replica import (
     StopReplicaRequest,
     StopReplicaTopicState,
 )
+from odradek.network.protocol.uuids import ZERO_UUID
 from tests.unit.broker.harness import LeadingBroker
 
 IDS = {name: name.encode() * 16 for name in "abc"}
 A, B, C = (TopicPartition(name, 0) for name in IDS)
 
 
-def tell(broker, leader, epoch=1):
+def tell(broker, leader, epoch=1, ids=IDS):
     """Returns the error of each topic, and the topics whose role changed."""
     state = LeaderAndIsrPartitionState(
         leader=leader, leader_epoch=epoch, isr=[1, 2], partition_epoch=epoch, replicas=[1, 2], is_new=True
     )
-    topics = [LeaderAndIsrTopicState(topic_name=name, topic_id=IDS[name], partition_states=[state]) for name in IDS]
+    topics = [LeaderAndIsrTopicState(topic_name=name, topic_id=ids[name], partition_states=[state]) for name in ids]
     changed = []
     response = RoleChanges(broker.manager).become_leader_or_follower(
         LeaderAndIsrRequest(controller_id=1, controller_epoch=1, topic_states=topics),
@@ -67,6 +68,19 @@ def test_a_directory_of_another_topic_id_is_kept_and_fails_alone(tmp_path, leade
     assert errors == [ErrorCode.NONE, ErrorCode.INCONSISTENT_TOPIC_ID, ErrorCode.NONE]
     assert changed == [A, C]
     assert metadata.read() == b"x" * 16
+
+
+@pytest.mark.parametrize("leader", [1, 2])
+@pytest.mark.parametrize("epoch", [1, 2])
+def test_a_topic_goes_by_its_name_while_the_controller_tells_no_ids(tmp_path, leader, epoch):
+    broker = LeadingBroker(tmp_path)
+    broker.alive(1, 2)
+    tell(broker, leader)
+    partition = broker.manager.partitions.get(A)
+    tell(broker, leader, epoch, {"a": ZERO_UUID})
+    assert (partition.topic_id, partition.log.topic_id) == (ZERO_UUID, IDS["a"])
+    tell(broker, leader, epoch)
+    assert partition.topic_id == IDS["a"]
 
 
 @pytest.mark.parametrize("method", ["known_topic_id", "make_follower"])

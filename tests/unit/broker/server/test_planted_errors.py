@@ -178,7 +178,7 @@ class IsrChanges:
 
     def propose(self, *isr: int, partition: int = 0) -> None:
         proposal = LeaderAndIsr(1, 3, isr, LeaderRecoveryState.RECOVERED, 5)
-        self.manager.submit(TopicPartition("t", partition), TOPIC_ID, proposal, 1, self.answers.append)
+        self.manager.submit(TopicPartition("t", partition), TOPIC_ID, proposal, self.answers.append)
 
     def retry(self) -> None:
         self.clock.advance(1_000)
@@ -251,7 +251,7 @@ def test_fetcher(loops: Loops, tmp_path: Path) -> None:
     broker.obey(2, [1, 2], 1)
     leader: Any = Leader()
     manager = broker.manager
-    side = FollowerSide(manager.partitions, manager.traffic, manager.config.version, lambda tp: None)
+    side = FollowerSide(manager.partitions, manager.traffic, lambda tp: None)
     fetcher = ReplicaFetcher(
         "fetcher", leader, side, FailedPartitions(), loops.clock, 1_000, 1 << 20, workers=loops.workers
     )

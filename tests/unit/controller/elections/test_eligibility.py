@@ -109,7 +109,7 @@ def elected_after(isr, eligible, reports, min_isr=2, silent=(), unclean=False, r
     for ms in (0, BRIEF_WAIT_MS - 1, BRIEF_WAIT_MS, LONG_MS - 1, LONG_MS, 100 * LONG_MS):
         timing = {"ages_ms": dict.fromkeys(REPLICAS, ms), "open_ms": ms, "long_wait_ms": LONG_MS}
         ballot = Ballot(REPLICAS, now, {*reports, *silent}, reports, min_isr, **timing, **more)
-        election = elect_by_reports(ballot, unclean_allowed=unclean, is_forced=False, record_recovery=True)
+        election = elect_by_reports(ballot, unclean_allowed=unclean, is_forced=False)
         if election.state is not None:
             return election.state.leader, ms
     return None

@@ -27,7 +27,7 @@ def state(isr: tuple[int, ...], recovery: int = RECOVERED) -> PartitionState:
 def test_offline(order: tuple[int, ...]) -> None:
     assignment = ReplicaAssignment(order)
     for isr, online, unclean in itertools.product(SUBSETS, SUBSETS, (False, True)):
-        found = elect_offline(assignment, state(isr), online, unclean_allowed=unclean, record_recovery=True)
+        found = elect_offline(assignment, state(isr), online, unclean_allowed=unclean)
         clean = [item for item in order if item in online and item in isr]
         alive = [item for item in order if item in online]
         if clean:
@@ -46,12 +46,6 @@ def test_offline(order: tuple[int, ...]) -> None:
         assert found.recipients == tuple(alive)
         assert found.state.leader_epoch == 6
         assert found.state.partition_epoch == 11
-
-
-def test_unclean_election_before_ibp_3_2_records_nothing() -> None:
-    found = elect_offline(ReplicaAssignment((1, 2)), state((2,)), {1}, unclean_allowed=True, record_recovery=False)
-    assert found.state is not None
-    assert found.state.recovery_state == RECOVERED
 
 
 @pytest.mark.parametrize("order", ORDERS)

@@ -34,6 +34,7 @@ from odradek.network.protocol.messages.list_partition_reassignments import (
 from odradek.network.protocol.messages.stop_replica import StopReplicaRequest
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataRequest
 from tests.support.znodes import (
+    change_isr_as_old_leader,
     request_preferred_election,
 )
 from tests.unit.controller.harness import Harness, stopped, tp
@@ -373,19 +374,17 @@ def test_failover_resumes_in_every_phase(make: Make) -> None:
     assert not two.zk.exists(paths.REASSIGN_PARTITIONS)
 
 
-def test_old_ibp_completes_by_the_watched_state(make: Make) -> None:
-    harness = make("2.6")
+def test_the_notification_of_an_old_leader_completes_a_move(make: Make) -> None:
+    harness = make()
     harness.start(2, 3)
     partition = tp("t-0")
     harness.create_topic("t", {0: [1, 2]})
     assert reassign(harness, partition, [3, 1])[0] == 0
     state = harness.state(partition)
     grown = PartitionState(1, state.leader_epoch, (1, 2, 3), 1, partition_epoch=state.partition_epoch)
-    assert harness.zk.set_partition_state_as_leader(partition, grown) is not None
+    change_isr_as_old_leader(harness.zk, partition, grown)
     harness.run_until(lambda: not harness.context.reassigning, "completion")
     assert assignment(harness, partition) == ReplicaAssignment((3, 1))
-    handlers = harness.zk.session._handlers  # type: ignore[attr-defined]
-    assert paths.partition_state(partition) not in handlers._data
 
 
 # -- elections ---------------------------------------------------------------------------------------------------------

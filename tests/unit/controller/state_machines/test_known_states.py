@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 
 import pytest
@@ -72,15 +72,3 @@ def test_it_looks_before_it_says_that_nobody_can_lead(cluster: Harness, monkeypa
     # And nobody can lead the other, however often it is looked at.
     assert cluster.leader_isr(FOLLOWED)[0] == -1
     assert reads.count(FOLLOWED) <= 2
-
-
-def test_where_leaders_write_the_states_they_are_read_first(
-    make: Callable[..., Harness], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    cluster = make(version="2.6")
-    cluster.start(2, 3)
-    cluster.create_topic("t", {0: [2, 1, 3], 1: [1, 2, 3]})
-    reads = watched_reads(cluster, monkeypatch)
-    lose_broker_2(cluster)
-    assert sorted(reads) == [LED, FOLLOWED]
-    assert cluster.leader_isr(LED) == (1, (1, 3), 1)

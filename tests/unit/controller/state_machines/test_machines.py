@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 
-from odradek.broker.config.keys.versions import MetadataVersion
 from odradek.controller.channel.manager import ChannelManager
 from odradek.controller.channel.request_batch import RequestBatch, ResponseHandlers
 from odradek.controller.config import ControllerConfig
@@ -39,8 +38,8 @@ def test_invalid_transitions_are_skipped_and_valid_ones_go_on(cluster: Harness) 
     assert cluster.take() == []
 
 
-def batch_of(version: str) -> tuple[RequestBatch, ControllerContext, RecordingChannels]:
-    config = ControllerConfig(1, MetadataVersion(version))
+def batch_of() -> tuple[RequestBatch, ControllerContext, RecordingChannels]:
+    config = ControllerConfig(1)
     context, channels = ControllerContext(), RecordingChannels(answer=False)
     context.epoch = 4
     for broker in (1, 2):
@@ -55,24 +54,8 @@ def batch_of(version: str) -> tuple[RequestBatch, ControllerContext, RecordingCh
     return RequestBatch(config, context, channels, ResponseHandlers(nothing, nothing, nothing)), context, channels
 
 
-@pytest.mark.parametrize(
-    ("ibp", "lisr", "umr", "sr"),
-    [
-        ("3.9", 7, 8, 4),
-        ("3.3", 6, 7, 3),
-        ("2.8", 5, 7, 3),
-        ("2.7", 4, 6, 3),
-        ("2.6", 4, 6, 3),
-        ("2.4-IV0", 3, 5, 1),
-        ("2.3", 2, 5, 1),
-        ("1.0", 1, 4, 0),
-        ("0.11.0", 0, 3, 0),
-        ("0.9.0", 0, 1, 0),
-        ("0.8.2", 0, 0, 0),
-    ],
-)
-def test_versions_and_layouts(ibp: str, lisr: int, umr: int, sr: int) -> None:
-    batch, context, channels = batch_of(ibp)
+def test_versions_and_layouts() -> None:
+    batch, context, channels = batch_of()
     state = context.leadership[tp("t-0")]
     with batch:
         batch.add_leader_and_isr([1, 2, -1, 9], tp("t-0"), state, context.assignment(tp("t-0")), is_new=True)
@@ -81,45 +64,28 @@ def test_versions_and_layouts(ibp: str, lisr: int, umr: int, sr: int) -> None:
         batch.add_stop_replica([2], tp("t-0"), delete=False)
         batch.add_stop_replica([2], tp("u-0"), delete=False)
     kinds = [(type(item.request), item.broker, item.version) for item in channels.sent]
-    assert kinds[:4] == [
-        (LeaderAndIsrRequest, 1, lisr),
-        (LeaderAndIsrRequest, 2, lisr),
-        (UpdateMetadataRequest, 1, umr),
-        (UpdateMetadataRequest, 2, umr),
+    assert kinds == [
+        (LeaderAndIsrRequest, 1, 7),
+        (LeaderAndIsrRequest, 2, 7),
+        (UpdateMetadataRequest, 1, 8),
+        (UpdateMetadataRequest, 2, 8),
+        (StopReplicaRequest, 2, 4),
     ]
-    assert kinds[4:] == [(StopReplicaRequest, 2, sr)] * (1 if sr >= 3 else 2)
     # What arrives after the wire, in that version.
     requests = [type(item.request).decode(item.request.encode(item.version), item.version) for item in channels.sent]
-    states = [
-        *requests[1].ungrouped_partition_states,
-        *(item for topic in requests[1].topic_states for item in topic.partition_states),
-    ]
-    assert len(states) == 1
-    assert (states[0].leader, states[0].leader_epoch, states[0].isr, states[0].replicas) == (1, 3, [1, 2], [1, 2, 9])
-    assert states[0].is_new == (lisr >= 1)
+    (told,) = (item for topic in requests[1].topic_states for item in topic.partition_states)
+    assert (told.leader, told.leader_epoch, told.isr, told.replicas, told.is_new) == (1, 3, [1, 2], [1, 2, 9], True)
     assert [leader.port for leader in requests[1].live_leaders] == [9001]
-    if lisr >= 2:
-        assert requests[1].broker_epoch == 102
-    described = [
-        *requests[2].ungrouped_partition_states,
-        *(item for topic in requests[2].topic_states for item in topic.partition_states),
-    ]
-    assert [(item.partition_index, item.zk_version) for item in described] == [(0, 8)]
-    if umr >= 4:
-        assert described[0].offline_replicas == [9]
+    assert requests[1].broker_epoch == 102
+    (described,) = (item for topic in requests[2].topic_states for item in topic.partition_states)
+    assert (described.partition_index, described.zk_version, described.offline_replicas) == (0, 8, [9])
     assert [broker.id for broker in requests[2].live_brokers] == [1, 2]
-    if umr >= 1:
-        assert requests[2].live_brokers[0].endpoints[0].port == 9001
-    else:
-        assert requests[2].live_brokers[0].v0_port == 9001
-    if sr >= 3:
-        assert stopped(channels.sent[4]) == {tp("t-0"): (3, True), tp("u-0"): (-1, False)}
-    else:
-        assert [request.delete_partitions for request in requests[4:]] == [True, False]
+    assert requests[2].live_brokers[0].endpoints[0].port == 9001
+    assert stopped(channels.sent[4]) == {tp("t-0"): (3, True), tp("u-0"): (-1, False)}
 
 
 def test_batch_is_dropped_on_an_error_and_usable_again() -> None:
-    batch, _, channels = batch_of("3.9")
+    batch, _, channels = batch_of()
 
     def fail() -> None:
         with batch:
@@ -136,7 +102,7 @@ def test_batch_is_dropped_on_an_error_and_usable_again() -> None:
 
 
 def test_partitions_being_deleted_show_leader_minus_two() -> None:
-    batch, context, channels = batch_of("3.9")
+    batch, context, channels = batch_of()
     context.queue_for_deletion(["t"])
     with batch:
         batch.add_update_metadata([1], [tp("t-0")])

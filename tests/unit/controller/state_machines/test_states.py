@@ -11,7 +11,6 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from odradek.broker.config.keys.versions import MetadataVersion
 from odradek.controller.channel.request_batch import RequestBatch, ResponseHandlers
 from odradek.controller.config import ControllerConfig
 from odradek.controller.context import ControllerContext
@@ -67,11 +66,11 @@ class Machines:
         self.channels.start(self.context.brokers.values())
         self.context.topic_ids["t"] = bytes(range(16))
         self.context.set_assignment(PARTITION, ReplicaAssignment(BROKERS))
-        config = ControllerConfig(1, MetadataVersion("3.9"))
+        config = ControllerConfig(1)
         ignored: Callable[..., None] = lambda *_: None  # noqa: E731
         batch = RequestBatch(config, self.context, self.channels, ResponseHandlers(ignored, ignored, ignored))
         self.partitions = PartitionStateMachine(config, self.context, self.zk, batch)
-        self.replicas = ReplicaStateMachine(config, self.context, self.zk, batch)
+        self.replicas = ReplicaStateMachine(self.context, self.zk, batch)
 
     def change(self, *targets: PartitionStatus) -> Any:
         """The result of the last change for the partition, if there is one."""

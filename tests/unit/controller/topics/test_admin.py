@@ -54,7 +54,6 @@ def test_create_topic(admin: AdminZkClient, zk: ZkClient) -> None:
     assert code_of(lambda: admin.create_topic("t", {0: [1]})) is ErrorCode.TOPIC_ALREADY_EXISTS
     assert admin.create_topic("empty-config", {0: [1]}) is not None
     assert zk.read("/config/topics/empty-config") is not None
-    assert AdminZkClient(zk, chance=CHANCE, use_topic_ids=False).create_topic("old", {0: [1]}) is None
 
 
 @pytest.mark.parametrize(

@@ -26,6 +26,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.platform.chance import SystemChance
 from tests.support.paths import GOLDEN
 from tests.support.znodes import (
+    notify_isr_change,
     request_preferred_election,
     request_reassignment,
     write_feature,
@@ -60,19 +61,19 @@ def test_startup_paths_are_those_of_a_fresh_kafka(zk: ZkClient) -> None:
 
 def test_register_broker(zk: ZkClient, make_client: MakeClient) -> None:
     zk.create_startup_paths()
-    epoch = zk.register_broker(broker(1), 5, 1000)
+    epoch = zk.register_broker(broker(1), 1000)
     found = zk.read(paths.broker_id(1))
     assert found is not None
     assert (found[1].czxid, found[1].version) == (epoch, 1)
     assert found[1].ephemeral_owner == zk.session.session_id
     # A repeated create (its answer was lost) is recognised and does not rewrite.
-    assert zk.register_broker(broker(1), 5, 2000) == epoch
+    assert zk.register_broker(broker(1), 2000) == epoch
     assert zk.brokers() == {1: BrokerInfo(1, broker(1).endpoints, epoch=epoch)}
     other = make_client()
     with pytest.raises(ZkError) as refused:
-        other.register_broker(broker(1), 5, 3000)
+        other.register_broker(broker(1), 3000)
     assert refused.value.code is Code.NODE_EXISTS
-    zk.update_broker(broker(1, 9999), 5, 4000)
+    zk.update_broker(broker(1, 9999), 4000)
     updated = other.broker(1)
     assert updated is not None
     assert (updated.endpoints[0].port, updated.epoch) == (9999, epoch)
@@ -84,11 +85,11 @@ def test_register_broker(zk: ZkClient, make_client: MakeClient) -> None:
 def test_registration_of_an_own_expired_session_is_replaced(make_client: MakeClient) -> None:
     stale = make_client()
     stale.create_startup_paths()
-    first = stale.register_broker(broker(1), 5, 1)
+    first = stale.register_broker(broker(1), 1)
     fresh = make_client()
     # The state of a client whose new session is here before the server dropped the old one.
     fresh._registered_session = stale.session.session_id
-    second = fresh.register_broker(broker(1), 5, 2)
+    second = fresh.register_broker(broker(1), 2)
     assert second > first
 
 
@@ -163,20 +164,6 @@ def test_partition_states(zk: ZkClient, fence: int) -> None:
     assert results[second] is Code.BAD_VERSION
 
 
-def test_leader_side_isr_write(zk: ZkClient, fence: int) -> None:
-    partition = TopicPartition("t", 0)
-    zk.create_topic("t", None, {0: [1, 2]})
-    zk.create_partition_states({partition: PartitionState(1, 0, (1, 2), 1)}, fence)
-    shrunk = PartitionState(1, 0, (1,), 1, partition_epoch=0)
-    written = zk.set_partition_state_as_leader(partition, shrunk)
-    assert written is not None
-    assert written.partition_epoch == 1
-    # The same write once more, as after a lost answer: recognised. Another one with an old version: refused.
-    assert zk.set_partition_state_as_leader(partition, shrunk) == written
-    assert zk.set_partition_state_as_leader(partition, PartitionState(1, 0, (1, 2), 1, partition_epoch=0)) is None
-    assert zk.set_partition_state_as_leader(TopicPartition("gone", 0), shrunk) is None
-
-
 def test_topics_and_deletion(zk: ZkClient, fence: int) -> None:
     zk.create_topic("t", bytes(range(16)), {0: [1], 1: [2]})
     zk.create_topic("u", None, {0: [1]})
@@ -202,8 +189,8 @@ def test_topics_and_deletion(zk: ZkClient, fence: int) -> None:
 
 
 def test_notifications(zk: ZkClient, fence: int) -> None:
-    zk.propagate_isr_changes([TopicPartition("t", 0), TopicPartition("t", 1)])
-    zk.propagate_isr_changes([TopicPartition("t", 1)])
+    notify_isr_change(zk, [TopicPartition("t", 0), TopicPartition("t", 1)])
+    notify_isr_change(zk, [TopicPartition("t", 1)])
     names = zk.isr_change_names()
     assert names == ["isr_change_0000000000", "isr_change_0000000001"]
     assert zk.isr_changes([*names, "isr_change_0000000009"]) == [TopicPartition("t", 0), TopicPartition("t", 1)]

@@ -24,7 +24,7 @@ def test_the_lag_follows_the_responses(tmp_path, end):
     manager, metrics = broker.manager, MetricsRegistry()
     answers = {TP: Answer(high_watermark=42)}
     leader = SimpleNamespace(fetch=lambda *_: answers, epoch_end_offsets=lambda _: {}, close=lambda: None)
-    side = FollowerSide(manager.partitions, manager.traffic, manager.config.version, lambda _: None)
+    side = FollowerSide(manager.partitions, manager.traffic, lambda _: None)
     fetcher = ReplicaFetcher("fetcher", leader, side, FailedPartitions(), ManualClock(), 1, 1 << 20, metrics=metrics)
     exposition = Exposition(metrics)
 

@@ -54,9 +54,7 @@ def test_a_question_about_a_response(tmp_path, question, error):
     leader.fetch, leader.epoch_end = lambda *_: {TP: RESPONSES[question]}, EpochEndOffset(1, 1)
     leader.ask = leader.read = lambda *_: None
     removed = remove_during(follower, question, error)
-    side = FollowerSide(
-        manager.partitions, manager.traffic, manager.config.version, lambda _: None, ask=leader.ask, read=leader.read
-    )
+    side = FollowerSide(manager.partitions, manager.traffic, lambda _: None, ask=leader.ask, read=leader.read)
     follower.fetcher = ReplicaFetcher("fetcher", leader, side, follower.failed, follower.broker.clock, 100, 1 << 20)
     follower.follow(5)
     follower.fetcher.step()

@@ -78,9 +78,7 @@ class Follower:
         save(self.store, self.place, self.manifest, None, SeededChance(0))
         self.pool = JobPool("rebuilds", 1, broker.clock, Workers())
         rebuilds = FollowerRebuilds(logs, self.pool, lambda _, meter: self.counted.append(meter), broker.clock)
-        side = FollowerSide(
-            manager.partitions, manager.traffic, manager.config.version, lambda _: None, rebuilds if has_store else None
-        )
+        side = FollowerSide(manager.partitions, manager.traffic, lambda _: None, rebuilds if has_store else None)
         self.fetcher = ReplicaFetcher("fetcher", self.leader, side, self.failed, broker.clock, BACKOFF_MS, 1 << 20)
         self.follow(5)
 

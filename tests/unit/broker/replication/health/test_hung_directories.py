@@ -122,7 +122,7 @@ def test_a_new_isr_waits_for_its_own_partition_only(broker):
     broker.append()
     broker.clock.advance(60_000)
     changes.maybe_shrink_isr(partition)
-    ((_, _, proposal, _, answer),) = asked
+    ((_, _, proposal, answer),) = asked
     with other_directory_hangs(broker):
         with taken(partition.lock):
             answer(replace(proposal, partition_epoch=2))

@@ -25,7 +25,7 @@ class Leader:
         self.requests.append((build(self.version), callback))
 
     def propose(self, topic_id, partition):
-        self.manager.submit(TopicPartition("t", partition), topic_id, PROPOSAL, 1, self.answers.append)
+        self.manager.submit(TopicPartition("t", partition), topic_id, PROPOSAL, self.answers.append)
 
     def answer(self):
         request, callback = self.requests.pop(0)

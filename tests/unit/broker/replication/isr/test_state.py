@@ -62,7 +62,7 @@ class Environment:
     def log_topic_id(self, tp: TopicPartition) -> bytes | None:
         return None
 
-    def submit(self, tp: TopicPartition, topic_id: bytes, proposal: LeaderAndIsr, epoch: int, callback: Any) -> None:
+    def submit(self, tp: TopicPartition, topic_id: bytes, proposal: LeaderAndIsr, callback: Any) -> None:
         self.submitted.append((proposal, callback))
 
 

@@ -25,7 +25,6 @@ class Line:
 def test_questions_in_a_row_share_a_connection_that_has_not_failed():
     lines, clock = [], ManualClock()
     config = SimpleNamespace(broker_id=1, inter_broker_listener_name="A")
-    config.version = SimpleNamespace(offset_for_leader_epoch_request_version=4)
     cache = SimpleNamespace(broker_node=lambda broker, listener: broker)
     peers = Peers(config, cache, lambda node: lines.append(Line()) or lines[-1], clock)
 

@@ -101,7 +101,7 @@ def test_a_malformed_subnet_is_refused(broker, tmp_path):
 
 def test_a_broker_refuses_a_subnet_while_an_earlier_one_is_registered(broker):
     earlier = BrokerInfo(7, (EndPoint("OTHER", broker.host, broker.port, "PLAINTEXT"),))
-    broker.context.zk.create_recursive(paths.broker_id(7), encode_broker(earlier, 5, 0))
+    broker.context.zk.create_recursive(paths.broker_id(7), encode_broker(earlier, 0))
     result = deny(broker, "127.0.0.0/8")
     assert (result.error_code, "127.0.0.0/8: 7." in result.error_message) == (ErrorCode.UNSUPPORTED_VERSION, True)
     assert not deny(broker, "10.0.0.1").error_code

@@ -67,10 +67,9 @@ def code_of(call):
     return raised.value.code
 
 
-@pytest.mark.parametrize("use_topic_ids", [True, False])
 @pytest.mark.parametrize("has_leftover", [True, False])
-def test_creation(zk, use_topic_ids, has_leftover):
-    create = AdminZkClient(zk, chance=SeededChance(1), use_topic_ids=use_topic_ids).create_topic
+def test_creation(zk, has_leftover):
+    create = AdminZkClient(zk, chance=SeededChance(1)).create_topic
     for name in ("raced", "lost") * has_leftover:
         zk.set_config(f"topics/{name}", {"left": "over"})
 

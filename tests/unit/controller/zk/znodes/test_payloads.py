@@ -66,8 +66,8 @@ def test_brokers(golden: list[dict[str, Any]]) -> None:
         expected = json.loads(data)
         broker = payloads.decode_broker(int(path.rpartition("/")[2]), data, 7)
         assert broker.epoch == 7
-        written = payloads.encode_broker(broker, expected["version"], int(expected["timestamp"]))
-        assert json.loads(written) == expected
+        written = payloads.encode_broker(broker, int(expected["timestamp"]))
+        assert json.loads(written) == {"features": {}} | expected | {"version": 5}
         assert f'"timestamp":"{expected["timestamp"]}"'.encode() in written
 
 
@@ -123,13 +123,13 @@ def test_isr_change_notifications() -> None:
     assert seen
     for name, data, ephemeral in seen:
         assert not ephemeral
-        assert paths.sequence_of(name, paths.ISR_CHANGE_PREFIX) is not None
+        assert paths.sequence_of(name, "isr_change_") is not None
         assert payloads.encode_partitions(payloads.decode_partitions(data.encode())) == data.encode()
 
 
 @pytest.mark.parametrize("digits", ["", "\u00b2", "--1", "1_0", "9" * 5_000])
 def test_a_child_that_is_no_sequential_one(digits: str) -> None:
-    assert paths.sequence_of(paths.ISR_CHANGE_PREFIX + digits, paths.ISR_CHANGE_PREFIX) is None
+    assert paths.sequence_of(paths.CONFIG_CHANGE_PREFIX + digits, paths.CONFIG_CHANGE_PREFIX) is None
 
 
 def test_sanitized_names_are_those_of_kafka(golden: list[dict[str, Any]]) -> None:
@@ -178,11 +178,11 @@ def test_unreadable_registrations_are_errors(content: str) -> None:
 
 def test_ipv6_and_empty_hosts() -> None:
     broker = BrokerInfo(1, (EndPoint("A", "::1", 1, "SSL"), EndPoint("B", "", 2, "PLAINTEXT")), rack="r")
-    data = payloads.encode_broker(broker, 5, 1)
+    data = payloads.encode_broker(broker, 1)
     assert b"A://[::1]:1" in data
     assert payloads.decode_broker(1, data) == broker
     assert json.loads(data)["port"] == 2
-    assert json.loads(payloads.encode_broker(BrokerInfo(1, broker.endpoints[:1]), 5, 1))["host"] is None
+    assert json.loads(payloads.encode_broker(BrokerInfo(1, broker.endpoints[:1]), 1))["host"] is None
 
 
 def test_integers_must_be_integers() -> None:

@@ -69,11 +69,10 @@ def codes(errors):
     return {name: error.code for name, error in errors.items()}
 
 
-@pytest.mark.parametrize("use_topic_ids", [True, False])
 @pytest.mark.parametrize("loses_answers", [True, False])
 @pytest.mark.parametrize("raced", ["", "a", "c"])
-def test_each_topic_is_created_with_its_own_configs_or_not_at_all(zk, use_topic_ids, loses_answers, raced):
-    admin = AdminZkClient(zk, chance=SeededChance(1), use_topic_ids=use_topic_ids)
+def test_each_topic_is_created_with_its_own_configs_or_not_at_all(zk, loses_answers, raced):
+    admin = AdminZkClient(zk, chance=SeededChance(1))
     admin.create_topic("earlier", {0: [1]}, may_widen=True)
     if raced:
         zk.set_config("topics/d", {"left": "over"})
