@@ -17,7 +17,7 @@ from odradek.network.client.group_offsets import Committed, Place, commit_offset
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 FAILURES = (ApiError, OSError, CommandError, UnsupportedVersion)
-UNDESCRIBED = "the positions of groups that this login may not describe, if there are any"
+UNDESCRIBED = "the committed offsets of groups that this login may not describe, if there are any"
 _TIMEOUT_MS = 15_000
 _OFFSETS = "__consumer_offsets"
 
@@ -70,7 +70,7 @@ def read_positions(
             offsets = None if group.is_share else together.get(group.name)
             found[group] = positions_of(client, group) if offsets is None else _positions_in(offsets)
         except FAILURES as error:
-            lacks.append(f"the current positions of group {group.name}: {reason_of(error)}")
+            lacks.append(f"the latest committed offsets of group {group.name}: {reason_of(error)}")
     return found, lacks
 
 

@@ -282,7 +282,7 @@ def test_a_dry_run_shows_the_plan_to_programs_and_changes_nothing(move):
     events = list(map(json.loads, move.ok("--topic", topic, "--dry-run", "--json").out.splitlines()))
     changes = {(each["kind"], each["attribute"]): each["after"] for each in events if each["event"] == "change"}
     assert (changes["topic", "segment.ms"], changes["topic", "records"]) == ("1h", "10 offsets")
-    assert (("group", f"1 position in {topic}") in changes, topic in topics_of(move.new)) == (True, False)
+    assert (("group", f"1 committed offset in {topic}") in changes, topic in topics_of(move.new)) == (True, False)
 
 
 def test_hundreds_of_topics_move(fresh):

@@ -87,7 +87,7 @@ def test_a_first_copy_shows_its_lag_and_is_not_ready(move, follow):
     port = follow(move.old.bootstrap, move.new.bootstrap, "--throttle", "1000")
     eventually(lambda: port["lag_offsets"].get(topic), port.said)
     assert (port["topic_afresh"], port["age_seconds"]["records"]) == ({topic: 1}, math.inf)
-    assert port.ready()["checks"]["topics"].startswith(f"topic {topic}: it is being copied afresh [source: ")
+    assert port.ready()["checks"]["topics"].startswith(f"topic {topic}: it is being copied from its start [source: ")
 
 
 def test_failed_topics_missing_users_and_an_outage_show(move, follow, tmp_path):

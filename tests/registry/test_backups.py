@@ -150,6 +150,6 @@ def test_a_login_is_told_what_it_may_not_read(new):
     catalog, lacks = survey(login(new, "bob"), "clicks", {})
     assert (catalog["clicks"].partitions, catalog["clicks"].settings) == (1, None)
     assert lacks == [
-        "the positions of groups that this login may not describe, if there are any",
+        "the committed offsets of groups that this login may not describe, if there are any",
         "the current settings of topic clicks: TOPIC_AUTHORIZATION_FAILED",
     ]

@@ -62,28 +62,29 @@ command.add_command(restore)
     "--keep",
     type=click.IntRange(1),
     metavar="COUNT",
-    help="Afterwards, delete the cluster's runs before this many whole ones, but no topic's last copy.",
+    help="Keep this many whole runs of the cluster, and delete its earlier ones. A topic's last backup stays for "
+    "--hold-days.",
 )
 @click.option(
     "--hold-days",
     type=_DAYS,
     default=HOLD_DAYS,
     show_default=True,
-    help="For how long --keep spares the records of a topic that was deleted, emptied or truncated.",
+    help="For how long --keep holds the last backup of a topic that was deleted, emptied or truncated.",
 )
 @click.option(
     "--erasure-days",
     type=_DAYS,
     default=ERASURE_DAYS,
     show_default=True,
-    help="Copy a compacted partition afresh so long after a tombstone, so that new runs lack the deleted values.",
+    help="This long after a tombstone, copy its partition again, so that new runs lack the deleted values.",
 )
 @wait_option("For how long to wait for the transactions that are open when the run begins. Default: 20m.")
 @click.option("--never-overlaps", is_flag=True, help="Let --keep delete in a store that ignores conditional writes.")
 @click.option(
     "--metrics-file",
     type=click.Path(dir_okay=False, readable=False, path_type=Path),
-    help="Afterwards, also after a failure, replace this file with metrics for node_exporter's textfile collector.",
+    help="At the end, even after a failure, replace this file with metrics for node_exporter's textfile collector.",
 )
 @throttle_option
 @schema_options
@@ -103,7 +104,7 @@ def create(
     no_schemas: bool,
     bootstrap_server: str,
 ) -> None:
-    """Add a run to the backup in PLACE: new records, topics, ACLs, quotas, the groups' positions and the schemas.
+    """Add a run to the backup in PLACE: new records, topics, ACLs, quotas, committed offsets and schemas.
 
     A run is listed only once it has ended. Run an interrupted one again to continue it. A topic that fails is left out
     and named; the exit code is then 1, and --keep deletes nothing. It is also 1 if a topic has moved away.
@@ -202,7 +203,7 @@ def check(place: str, store_config: Path | None, number: int | None) -> None:
     if found.problems:
         rows(["RUNS", "PROBLEM"], [[",".join(map(str, runs)), text] for text, runs in found.problems.items()])
         cure = (
-            "their topics cannot be restored from those runs; remove the damaged files, and the next run copies afresh"
+            "their topics cannot be restored from those runs; remove the damaged files, and the next run replaces them"
         )
         raise CommandError(f"{counted(len(found.problems), 'file')} cannot be read, so {cure}")
     text = f"{counted(len(entries), 'run')} with {counted(found.files, 'file')} of {decimal(found.size)}: all intact."

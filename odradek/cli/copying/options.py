@@ -41,14 +41,14 @@ risky_option = click.option(
 def selection_options(function: F) -> F:
     """Adds `--topic` and `--exclude`, as `topics` and `excluded`."""
     form = "Repeatable; takes lists with commas, and prefixes that end with *."
-    only = click.option("--topic", "topics", multiple=True, help=f"Only these topics. {form} Default: the cluster.")
+    only = click.option("--topic", "topics", multiple=True, help=f"Only these topics. {form} Default: all.")
     without = click.option("--exclude", "excluded", multiple=True, metavar="TOPIC", help=f"Leave out these. {form}")
     return only(without(function))
 
 
 def gap_option(condition: str) -> Callable[[F], F]:
     help_text = (
-        f"{condition}leave so many offsets unused before new records, for programs that store offsets themselves."
+        f"{condition}leave this many offsets unused before new records, for programs that store offsets themselves."
     )
     kind = click.IntRange(0, _LARGEST_GAP)
     return click.option("--gap", type=kind, default=0, metavar="COUNT", help=help_text[0].upper() + help_text[1:])

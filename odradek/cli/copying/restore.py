@@ -53,13 +53,13 @@ _CUT = (
 
 @click.command("restore")
 @place_options
-@run_option("The run to restore. Default: the last, unless an earlier one may be meant.")
+@run_option("The run to restore. Default: the last; the command stops if you may mean an earlier one.")
 @selection_options
 @click.option("--as", "new_name", metavar="NAME", help="Another name for the one topic of --topic.")
 @click.option("--until", metavar="TIME", help="Only the records with earlier timestamps. A date needs a time zone.")
 @gap_option("")
 @click.option("--dry-run", is_flag=True, help="Show the plan, and stop.")
-@click.option("--no-grants", is_flag=True, help="Leave out the ACLs that allow something. Those that deny always come.")
+@click.option("--no-grants", is_flag=True, help="Leave out the ACLs that allow something. Denies are always restored.")
 @risky_option
 @replication_option
 @click.option("--force", is_flag=True, help="Do not ask before a topic gets fewer replicas than it had.")
@@ -86,8 +86,8 @@ def restore(
 ) -> None:
     """Restore a run of the backup in PLACE, with every record at its old offset.
 
-    It removes nothing, and a topic that has other records gets nothing. A topic rejects producers until it has been
-    compared with the run, and its groups have their positions. Run an interrupted restore again to continue it.
+    It removes nothing, and refuses a topic that already has other records. A topic rejects producers until it has been
+    compared with the run, and its groups have their committed offsets. Run an interrupted restore again to continue it.
     """
     selection = Selection.of(topics, excluded)
     request = Request(

@@ -77,7 +77,7 @@ class Watch:
             ("lag_offsets", "Offsets that the copy lacked when the source was last read.", "topic", status.lags),
             ("topic_failed", "1 for a topic that is not being copied.", "topic", dict.fromkeys(status.failures, 1)),
             ("topic_stale", "1 for a failed topic that was created again.", "topic", dict.fromkeys(status.stale, 1)),
-            ("topic_afresh", "1 for a topic that is being copied afresh.", "topic", dict.fromkeys(status.afresh, 1)),
+            ("topic_afresh", "1 for a topic being copied from its start.", "topic", dict.fromkeys(status.afresh, 1)),
             ("lacks", "1 for each kind of thing that a switch would lack.", "what", dict.fromkeys(status.lacks, 1)),
         ]
         for name, meaning, label, values in families:
@@ -99,7 +99,7 @@ class Watch:
 
     def _problem_of_topics(self) -> str | None:
         status = self.status()
-        reasons = dict.fromkeys(status.afresh, "it is being copied afresh") | dict(status.failures)
+        reasons = dict.fromkeys(status.afresh, "it is being copied from its start") | dict(status.failures)
         listed = [f"topic {name}: {reason}" for name, reason in sorted(reasons.items())]
         return self._named(first_few(listed, separator="; ")) if listed else None
 

@@ -52,7 +52,9 @@ class Restorable:
             for each in selection.idle_exclusions({*run.topics, *entry.failures})
         ]
         if filling := sorted(name for name, each in self.topics.items() if each.is_filling):
-            self.notes.append(f"run {entry.number} has {first_few(filling)} only as far as a restore or a move had got")
+            self.notes.append(
+                f"run {entry.number} has {first_few(filling)} only in part, since a restore or a move had not ended"
+            )
 
     def source(self) -> FilesSource:
         """Return the source of the records."""
@@ -120,7 +122,7 @@ class Restorable:
                 "no earlier run has it" if before is None else f"restore it with --run {before.number} ({before.time})"
             )
             raise CommandError(
-                f"{name}-{retaken[0]} is compacted, and was copied afresh after {time_text(until_ms)}, so later "
+                f"{name}-{retaken[0]} is compacted, and was copied again after {time_text(until_ms)}, so later "
                 f"records may have replaced its earlier ones; {cure}"
             )
         cuts = find_cuts(self.store, self.downloads, name, topic, until_ms)

@@ -128,4 +128,4 @@ def compare_abilities(plan: Plan) -> None:
         what = "those that the login may not describe are unknown"
         if wanted.unread_groups != [UNDESCRIBED]:
             what = f"cannot read {plan.lacks['positions']}"
-        plan.accept("group", "", what, "a group without its positions skips or repeats records")
+        plan.accept("group", "", what, "a group without its committed offsets skips or repeats records")

@@ -22,7 +22,7 @@ from odradek.reporting.plurals import counted
 
 NO_OFFSET = (-1, "")
 """A committed offset of -1 is none."""
-_SURPLUS = "the group may have been deleted at the source, to make it start again; then delete it on the target too"
+_SURPLUS = "if the group was deleted at the source to make it start again, delete it on the target too"
 _BEHIND = (
     "it has been opened on the target, but group {} has read further in it at the source; move the group with "
     "`odradek groups reset-offsets`, or leave the topic out"
@@ -44,10 +44,10 @@ def compare_positions(plan: Plan) -> None:
             refusal = f"group {group.name} has members on the target"
         if refusal is None and changes:
             plan.positions[group] = changes
-            count = counted(len(changes), "position")
+            count = counted(len(changes), "committed offset")
             plan.show([Drift("group", group.name, f"{count} in {', '.join(topics)}", None, "")], _topics(changes))
         elif refusal is not None and request.allow_risky and request.opens:
-            plan.notes += [f"{refusal}, so it does not get these positions: {positions_text(changes)}"] * bool(changes)
+            plan.notes += [f"{refusal}, so it does not get these offsets: {positions_text(changes)}"] * bool(changes)
         elif refusal is not None:
             plan.notes.append(f"{refusal}, which keeps {', '.join(topics)} from opening without --allow-risky")
             plan.hold(topics, f"{refusal}; correct that and repeat the command, or pass --allow-risky")
@@ -69,8 +69,9 @@ def _left_over(plan: Plan) -> dict[Group, Positions]:
                 del surplus[place]
         surplus = {at: each for at, each in surplus.items() if plan.standings[at[0]] is Standing.FILLING}
         if surplus and plan.request.is_move and group.name not in plan.present.used_groups:
-            plan.notes.append(f"only the target has positions of group {group.name} in {', '.join(_topics(surplus))}")
-            plan.accept("group", group.name, "only the target has its positions", _SURPLUS)
+            topics = ", ".join(_topics(surplus))
+            plan.notes.append(f"only the target has committed offsets of group {group.name} in {topics}")
+            plan.accept("group", group.name, "only the target has its committed offsets", _SURPLUS)
     return removals
 
 
@@ -106,7 +107,7 @@ def _changes(plan: Plan, group: Group, positions: Positions) -> Positions:
     if group.name not in plan.present.used_groups or all(committed.get(each) == present[each] for each in ahead):
         return changes | ahead
     plan.notes.append(
-        f"group {group.name} has read further in {', '.join(_topics(ahead))} on the target, and stays there"
+        f"group {group.name} has read further in {', '.join(_topics(ahead))} on the target, and keeps those offsets"
     )
     return changes
 

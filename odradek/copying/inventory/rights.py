@@ -50,13 +50,14 @@ def compare_rights(plan: Plan) -> None:
     if ACLS in wanted.unread_sections:
         plan.lacks["acls"] = f"the ACLs, which cannot be read: {wanted.unread_sections[ACLS]}"
         if plan.request.is_move:
-            plan.accept("acl", "", "those of the source are unknown", "whom the source denies may get in")
+            risk = "users whom the source denies may have access on the target"
+            plan.accept("acl", "", "those of the source are unknown", risk)
     if ACLS in present.unread_sections and (plan.request.is_move or plan.request.names):
         unknown = f"those of the target are unknown: {present.unread_sections[ACLS]}"
-        plan.accept("acl", "", unknown, "somebody may read the copy who may not read the original")
+        plan.accept("acl", "", unknown, "users who may not read the original may be able to read the copy")
     if missing and not present.has_authorizer:
         plan.lacks["authorizer"] = "the ACLs, because the target has no authorizer"
-        plan.accept("acl", "", f"{counted(len(missing), 'ACL')} left out", "without an authorizer, everybody gets in")
+        plan.accept("acl", "", f"{counted(len(missing), 'ACL')} left out", "without an authorizer, everyone has access")
         return
     missing = [rule for rule in missing if _is_storable(plan, rule)]
     risky = _risky_grants(plan, missing)

@@ -45,6 +45,8 @@ _RETRY_MS = 1_000
 _OUTAGES = (*FAILURES, ProtocolError, RegistryError)
 _SCHEMAS = TopicPartition("_schemas", 0)
 RECORDS, POSITIONS, DEFINITIONS = "records", "positions", "definitions"
+PART_NAMES = {RECORDS: "records", POSITIONS: "committed offsets", DEFINITIONS: "configs, ACLs, quotas and schemas"}
+"""What messages call the parts. The metrics and the health check use the keys."""
 
 
 @dataclass(frozen=True)
@@ -216,11 +218,11 @@ class Standby:
             pause(clock, ROUND_MS // 5)
         if blocking := stalled(self.plan, self._copied.failures):
             self._waiting = None
-            raise CommandError(f"the copy of topic {blocking[0]} has failed, and it may hold those consumers' output")
+            raise CommandError(f"the copy of topic {blocking[0]} has failed, and it may hold the groups' output")
         if marks:
             if clock.wall_ms() - waiting.taken_ms >= LASTING_MS:
                 for sentence in holders(migration.source, marks):
-                    migration.transfer.audience.warn(f"the groups' positions wait, since {sentence}")
+                    migration.transfer.audience.warn(f"committed offsets are not copied yet, since {sentence}")
             # A log that has lost offsets would never reach them again.
             now = {each: topic.written[each.partition] for each, topic in progress.partitions()}
             self._waiting = None if any(now.get(each, 0) < mark for each, mark in marks.items()) else waiting
@@ -229,7 +231,7 @@ class Standby:
         plan, is_copied_afresh = self.plan, bool(migration.transfer.recreated)
         has_new = waiting.taken_ms > plan.wanted.taken_ms and waiting.topics.keys() - {*plan.standings, *plan.refused}
         if is_copied_afresh or has_new or plan.admitted & waiting.unread_topics.keys():
-            return  # the copy of some topic may lack results
+            return  # the copy of some topic may lack the groups' output
         if refusals := migration.bring_positions(migration.compare_positions(self.plan, waiting, self._copied.ends)):
             raise CommandError("; ".join(refusals))
         self._complete_ms[POSITIONS] = waiting.taken_ms
@@ -252,11 +254,11 @@ class Standby:
         except _OUTAGES as error:
             if what not in self._problems or _DIGITS.sub("", self._problems[what]) != _DIGITS.sub("", str(error)):
                 now = time_text(self.migration.source.clock.wall_ms())
-                audience.warn(f"the {what} are falling behind at {now}: {error}")
+                audience.warn(f"the {PART_NAMES[what]} are falling behind at {now}: {error}")
             self._problems[what] = str(error)
         else:
             if self._problems.pop(what, None) is not None:
-                audience.note(f"The {what} are being brought again.")
+                audience.note(f"The {PART_NAMES[what]} are being copied again.")
 
 
 def _remembered(plan: Plan) -> dict[str, object]:

@@ -203,5 +203,5 @@ def test_a_compacted_partition_that_was_taken_afresh_since_is_refused(site, othe
     site.cluster.compact("prices")
     site.create()
     refused = other.restore("--run", 3, "--until", "1h", code=1).err
-    assert "prices-0 is compacted, and was copied afresh after" in refused
+    assert "prices-0 is compacted, and was copied again after" in refused
     assert ("restore it with --run 1 (" in refused, other.topics()) == (True, {"orders"})
