@@ -12,7 +12,7 @@ import threading
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field, replace
-from itertools import islice, pairwise
+from itertools import islice
 
 from odradek.client.errors import CommandError
 from odradek.client.times import time_text
@@ -174,6 +174,7 @@ class CatalogWriter:
         self._version: str | None = None
         self._unsure: list[Catalog] = []
         """Writes that have failed, and yet may have happened."""
+        self._derived: list[int] = []
         try:
             self.catalog, self._version = read_catalog(store)
         except NotFound:
@@ -207,11 +208,9 @@ class CatalogWriter:
             with suppress(NotFound, Damaged):
                 found = _read(self._store, _unfinished_key(*unfinished), unfinished[1]).topics
         last = {each.selection: each for each in self.catalog.runs if each.only is None}.values()
-        for entry in sorted(last, key=lambda each: -each.number):
-            for _, run in readable_runs(self._store, () if wanted <= found.keys() else [entry]):
-                found = run.topics | found
-            if entry.is_whole:  # what it has selected and lacks begins afresh, on which `keep_only` relies
-                wanted = {name for name in wanted if name in found or name not in (entry.selection or ())}
+        entries = sorted(last, key=lambda each: -each.number)
+        for _, run in readable_runs(self._store, (each for each in entries if not wanted <= found.keys())):
+            found = run.topics | found
         return SavedRun({name: found[name] for name in wanted & found.keys()})
 
     def save_progress(self, run: SavedRun) -> None:
@@ -224,7 +223,8 @@ class CatalogWriter:
 
     def commit(self, run: SavedRun, entry: RunEntry) -> RunEntry:
         """Store the run, read it back, and list it. The progress stays only for topics that have failed."""
-        self._store.put(_run_key(self.number), data := run.to_bytes())
+        self._derived = sorted({self.number, *(it.number for it in self.catalog.runs)} & set(self._find_derived(run)))
+        self._store.put(_run_key(self.number), data := replace(run, derived=self._derived).to_bytes())
         entry = replace(entry, checksum=crc32c(data))
         try:
             read_run(self._store, entry).declaration()
@@ -234,22 +234,28 @@ class CatalogWriter:
         self._change(replace(self.catalog, runs=runs, unfinished=self.catalog.unfinished if entry.failures else None))
         return entry
 
+    def _find_derived(self, run: SavedRun) -> Iterator[int]:
+        """Compare each run's files with those of the one before, back to a run that lists the derived ones."""
+        number = self.number
+        for entry, earlier in readable_runs(self._store, reversed(self.catalog.runs)):
+            added = set(run.files()).difference(earlier.files())
+            if entry.number + 1 == number and all(file.folder.startswith(f"{number:06d}-") for _, file in added):
+                yield number
+            if earlier.derived is not None:
+                yield from earlier.derived
+                return
+            number, run = entry.number, earlier
+
     def keep_only(self, runs: Sequence[RunEntry]) -> None:
         """List only these runs, and delete all objects that none needs. Call it only after a `commit` without failures.
 
-        A later writer needs only what the catalog has listed since, and objects with its own number. A run that
-        directly follows a whole one of the same selection needs only its own files and those of that run, so it is
-        not read. The `runs` are in the order of their numbers.
+        A later writer needs only what the catalog has listed since, and objects with its own number. A derived run is
+        not read while the run before it stays. It keeps all files with its number instead.
         """
         self._change(replace(self.catalog, runs=tuple(runs)))
         needed = {_run_key(entry.number) for entry in runs}
-        unread = {
-            later.number
-            for earlier, later in pairwise(described_runs(self._store, runs[:-1]))
-            if earlier.is_whole and later.is_whole and earlier.selection is not None
-            if (earlier.number + 1, earlier.selection) == (later.number, later.selection)
-            if later.topics <= earlier.topics  # 0.14.0 could take a further topic's files from any run
-        }
+        uncut = {each.number for each in described_runs(self._store, runs) if each.only is None} - {self.number}
+        unread = {number for number in self._derived if {number - 1, number} <= uncut}
         for entry in (each for each in runs if each.number not in unread):
             try:
                 needed.update(file.key(partition) for partition, file in read_run(self._store, entry).files())

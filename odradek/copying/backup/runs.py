@@ -115,6 +115,8 @@ class SavedRun:
     """See `Inventory.unread_sections`."""
     ended_ms: int = 0
     """When the last log start was read."""
+    derived: list[int] | None = None
+    """The runs up to this one that need only their own files and those of the number before. 0.14.0 does not say."""
 
     @property
     def contents(self) -> set[str]:
@@ -145,6 +147,7 @@ class SavedRun:
             "features": self.features,
             "unread": self.unread,
             "ended_ms": self.ended_ms,
+            "derived": self.derived,
         }
         return json.dumps(document, separators=(",", ":")).encode()
 
@@ -167,6 +170,7 @@ class SavedRun:
             document.get("features", [KAFKA4] * any(each.is_share for each in groups)),
             document.get("unread", {}),
             document.get("ended_ms", 0),
+            document.get("derived"),
         )
 
 

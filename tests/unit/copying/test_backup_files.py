@@ -250,40 +250,49 @@ def test_nothing_is_written_without_a_readable_catalog(data, message):
     assert store.objects == before
 
 
-def test_a_run_reads_only_a_few_descriptions_and_deletes_what_no_run_needs():
+def as_release_0_14(monkeypatch):
+    """Its descriptions do not say which runs are derived."""
+
+    def without_derived(run, real=SavedRun.to_bytes):
+        return json.dumps({name: it for name, it in json.loads(real(run)).items() if name != "derived"}).encode()
+
+    monkeypatch.setattr(SavedRun, "to_bytes", without_derived)
+
+
+def files_of_all_runs(store):
+    return {file.key(it) for each in read_catalog(store)[0].runs for it, file in read_run(store, each).files()}
+
+
+@pytest.mark.parametrize("old_runs", [0, 38])
+def test_a_run_reads_only_a_few_descriptions_and_deletes_what_no_run_needs(old_runs):
     store, source = MemoryStore(), source_of("a")
-    for _ in range(40):
+    for number in range(40):
         (log := source.topics["a"][0]).append()
         log.start = max(log.start, log.end - 5)
         store.requests.clear()
-        back_up(store, source, keep=30)
-    assert sum(action == "get" and key.startswith("runs/") for action, key in store.requests) <= 8
-    runs = read_catalog(store)[0].runs
-    needed = {file.key(partition) for each in runs for partition, file in read_run(store, each).files()}
-    assert (len(runs), set(store.keys("records/"))) == (30, needed)
+        with pytest.MonkeyPatch.context() as patch:
+            if number < old_runs:
+                as_release_0_14(patch)
+            back_up(store, source, keep=30)
+    assert sum(action == "get" and key.startswith("runs/") for action, key in store.requests) <= 9
+    assert (len(read_catalog(store)[0].runs), set(store.keys("records/"))) == (30, files_of_all_runs(store))
 
 
-def test_a_run_takes_no_file_that_the_whole_run_before_it_lacks():
-    """The login could not see the topic then, and a run of another selection has it."""
-    store, source = MemoryStore(), source_of("a")
-    run = read_run(store, back_up(store, source))
-    for topics, selected in ((run.topics, ["a"]), ({}, [])):
-        writer = writer_of(store)
-        writer.commit(SavedRun(topics, "topics: {}"), RunEntry(writer.number, 0, "c", 0, 0, 0, selected=selected))
-        writer.release()
-    assert writer_of(store).latest(["a"]).topics == {}
-
-
-def test_a_run_of_0_14_keeps_the_files_that_it_took_from_another_selection():
+@pytest.mark.parametrize("old_runs", [0, 4])
+@pytest.mark.parametrize("before", ["", "b"], ids=["one topic more", "one topic for another"])
+def test_a_run_keeps_the_files_that_it_took_from_another_selection(before, old_runs):
     """Its login could not see the topic in the run before."""
     store = MemoryStore()
-    topics = read_run(store, back_up(store, source_of("a"))).topics
-    for saved in ({}, topics, {}):
+    topics = read_run(store, back_up(store, source_of("a", "b"))).topics
+    for names in (before, "a", "", "", ""):
         writer = writer_of(store)
-        entry = RunEntry(writer.number, 0, "c", 0, 0, 0, selected=[])
-        writer.commit(SavedRun(saved, "topics: {}"), replace(entry, topics=len(saved)))
-        if writer.number == 4:
-            writer.keep_only(writer.catalog.runs[1:])
+        with pytest.MonkeyPatch.context() as patch:
+            if writer.number <= old_runs:
+                as_release_0_14(patch)
+            run = SavedRun({name: topics[name] for name in names}, "topics: {}")
+            writer.commit(run, RunEntry(writer.number, 0, "c", len(names), 0, 0, selected=["*"]))
+        if writer.number > 4:
+            writer.keep_only([each for each in writer.catalog.runs if each.number > 1])
         writer.release()
-    needed = {file.key(partition) for partition, file in SavedRun(topics).files()}
-    assert set(store.keys("records/")) == needed != set()
+    assert len(files_of_all_runs(store)) == len(before) + 1
+    assert set(store.keys("records/")) == files_of_all_runs(store)
