@@ -79,6 +79,7 @@ class Original(_State):
     history: tuple[Ancestor, ...] = ()
     """Only in a run of a backup: what the saved topic had in common with other topics."""
     topic_id: ClassVar[bytes] = ZERO_UUID
+    peer: ClassVar[str] = ""
 
 
 @dataclass(frozen=True)
@@ -97,6 +98,10 @@ class Filling(_State):
     has_caught_up: bool = False
     """Whether the copy is known to have begun before `complete_ms`. Brokers of 0.14.0 forget this and `fate`."""
     fate: Fate = Fate.EXISTS
+    peer: str = ""
+    """The id of the origin's cluster. It is empty in a restore, and from a command or a broker up to 0.14.0."""
+    may_lack: bool = False
+    """Whether it may lack tombstones that compaction has removed from the origin, and so have deleted values."""
 
 
 @dataclass(frozen=True)
@@ -117,6 +122,7 @@ class Opened(_State):
     """What the topic had in common with other topics before this copy, the latest first."""
     is_early: bool = False
     """Whether it was opened before the end of a whole cluster's move. Brokers of 0.13.0 forget this."""
+    peer: ClassVar[str] = ""
 
     @property
     def history(self) -> tuple[Ancestor, ...]:
@@ -134,6 +140,7 @@ class Gapped(_State):
     """A complete copy whose gap is being written. It still refuses producers, and can only be opened as `planned`."""
 
     planned: Opened
+    peer: ClassVar[str] = ""
 
     @property
     def topic_id(self) -> bytes:
@@ -152,6 +159,8 @@ class Closed(_State):
     successor: bytes
     since_ms: int = field(default=0, compare=False)
     """When it was closed, by ZooKeeper's clock. It is 0 in a request, and from a broker of 0.14.0."""
+    peer: str = field(default="", compare=False)
+    """The id of the successor's cluster. It is empty from a command or a broker of 0.14.0."""
 
     @property
     def topic_id(self) -> bytes:
@@ -163,7 +172,7 @@ class Closed(_State):
 
 
 Origin: TypeAlias = Original | Filling | Gapped | Opened | Closed
-"""A topic's state. Each has the `topic_id` of which it is a copy, or `ZERO_UUID`, and a `history`."""
+"""A topic's state. Each has the `topic_id` of which it is a copy, or `ZERO_UUID`, a `history` and a `peer`."""
 ORIGINAL: Final = Original()
 
 
@@ -192,6 +201,7 @@ class TopicOrigin(Struct):
     is_deleted: bool = boolean(tag=6)
     is_stale: bool = boolean(tag=7)
     closed_ms: int = int64(tag=8)
+    peer: str = string(tag=9)
 
     @classmethod
     def of(cls, topic: str, origin: Origin | None) -> TopicOrigin:
@@ -199,9 +209,9 @@ class TopicOrigin(Struct):
         match origin:
             case None:
                 return cls(topic=topic)
-            case Closed(before, successor, since_ms):
+            case Closed(before, successor, since_ms, peer):
                 found = cls.of(topic, before)
-                found.successor, found.closed_ms = successor, since_ms
+                found.successor, found.closed_ms, found.peer = successor, since_ms, peer
             case Gapped(planned):
                 found = cls.of(topic, planned)
                 found.ends, found.checked_ends = cls().ends, list(planned.ends)
@@ -211,6 +221,7 @@ class TopicOrigin(Struct):
                 found = cls._of_copy(topic, origin, origin.history)
                 found.checked_ends, found.has_caught_up = list(origin.checked_ends), origin.has_caught_up
                 found.is_deleted, found.is_stale = origin.fate is Fate.DELETED, origin.fate is Fate.RECREATED
+                found.peer, found.may_lack = origin.peer, origin.may_lack
             case Opened():
                 found = cls._of_copy(topic, origin, origin.earlier)
                 found.ends, found.new_starts = list(origin.ends), list(origin.new_starts)
@@ -238,7 +249,7 @@ class TopicOrigin(Struct):
         )
         if self.ends is not None:
             state = opened if opened.ends else ORIGINAL
-            return state if self.successor == ZERO_UUID else Closed(state, self.successor, self.closed_ms)
+            return state if self.successor == ZERO_UUID else Closed(state, self.successor, self.closed_ms, self.peer)
         if self.successor != ZERO_UUID:
             message = f"The topic '{self.topic}' cannot be closed while it is being filled"
             raise ApiError(ErrorCode.INVALID_REQUEST, message)
@@ -251,6 +262,8 @@ class TopicOrigin(Struct):
             history=earlier,
             has_caught_up=self.has_caught_up,
             fate=Fate.RECREATED if self.is_stale else Fate.DELETED if self.is_deleted else Fate.EXISTS,
+            peer=self.peer,
+            may_lack=self.may_lack,
         )
 
 

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from odradek.client.admin.origins import require_filling
+from odradek.client.admin.origins import require_filling, update_copies
 from odradek.cluster_file.edits import Drift, Edit, Site
 from odradek.cluster_file.model import TopicSpec
 from odradek.cluster_file.rollout import OvertakenError
 from odradek.cluster_file.sections.topics import TopicCreation
 from odradek.copying.copier.cluster_target import ClusterTarget
-from odradek.copying.copier.marks import Opening, mark_empty, note_progress, open_copies, opened_history
+from odradek.copying.copier.marks import Opening, mark_empty, open_copies, opened_history
 from odradek.copying.copier.rounds import Copier, CopyProgress
 from odradek.copying.copier.sides import Source, SourceTopic
 from odradek.copying.groups import FAILURES, Group, Positions, reason_of, set_positions
@@ -114,17 +114,18 @@ class Transfer:
         """Create and mark the topics, and bring their definitions. Returns the plan without those that have failed."""
         plan = self._create(plan)
         self._specs = plan.specs
-        sources, marks = {}, {}
+        # What counts for a copy's tombstones is the time of what it is made from, and not today's.
+        taken_ms, peer = plan.wanted.taken_ms, plan.wanted.cluster_id if self.request.is_move else ""
+        sources, marks, unwritten = {}, {}, {}
         for name in plan.topics_that_are(Standing.MISSING, Standing.EMPTY, Standing.FILLING):
             theirs, here = plan.wanted.topics[name], self.request.name_of(name)
-            if plan.standings[name] is not Standing.FILLING or not any(plan.present.topics[here].written):
+            if plan.standings[name] is not Standing.FILLING:
                 sources[here] = name
-                # What counts for a copy's tombstones is the time of what it is made from, and not today's.
-                marks[here] = Filling(theirs.topic_id, complete_ms=plan.wanted.taken_ms, history=theirs.origin.history)
-        new = {here: each for here, each in marks.items() if plan.standings[sources[here]] is not Standing.FILLING}
-        if not self.request.is_move:
-            note_progress(self.client, {here: each for here, each in marks.items() if here not in new})
-        if failures := mark_empty(self.client, new):
+                marks[here] = Filling(theirs.topic_id, complete_ms=taken_ms, history=theirs.origin.history, peer=peer)
+            elif not (self.request.is_move or any(plan.present.topics[here].written)):
+                unwritten[here] = theirs.topic_id
+        update_copies(self.client, unwritten, lambda _, old: replace(old, complete_ms=taken_ms, checked_ends=()))
+        if failures := mark_empty(self.client, marks):
             self.fail({sources[here]: reason for here, reason in failures.items()})
             plan = compare(plan.wanted, plan.present, self.request, self.findings)
         self._define(plan)
@@ -140,6 +141,7 @@ class Transfer:
             bytes_per_second=self.throttle,
             on_progress=self.audience.on_progress,
             warn=self.audience.warn,
+            mark=self._mark if self.request.follows else None,
         )
 
     def bring_positions(self, positions: Mapping[Group, Positions]) -> list[str]:
@@ -204,12 +206,9 @@ class Transfer:
         copier.catch_up(closing=not has_gap)
         self.fail(plan.refused | copier.failures)
         if has_gap:  # one batch will stand for the last offsets and the gap
-            ids = {name: topic.topic_id for name, topic in copier.topics.items()}
-            checked = {
-                name: Filling(it, complete_ms=plan.wanted.taken_ms, checked_ends=copier.checked_ends(name))
-                for name, it in ids.items()
-            }
-            note_progress(self.client, {self.request.name_of(name): each for name, each in checked.items()})
+            ids = {self.request.name_of(name): topic.topic_id for name, topic in copier.topics.items()}
+            ends, at = {self.request.name_of(it): copier.checked_ends(it) for it in copier.topics}, plan.wanted.taken_ms
+            update_copies(self.client, ids, lambda name, old: replace(old, complete_ms=at, checked_ends=ends[name]))
         return self.open(self.settle(plan.wanted), may_lack=True, is_early=True)
 
     def _create(self, plan: Plan) -> Plan:
@@ -238,6 +237,9 @@ class Transfer:
             (rollout := rollout_of(self._site, edits)).carry_out(self.audience.on_change)
             for note in rollout.findings.notes:
                 self.audience.warn(note)
+
+    def _mark(self, topic: SourceTopic, lacks: bool) -> bool:
+        return bool(update_copies(self.client, {topic.name: topic.topic_id}, lambda _, it: replace(it, may_lack=lacks)))
 
     def _create_again(self, topic: SourceTopic) -> None:
         spec = self._specs[topic.name]

@@ -1,9 +1,11 @@
 """A standby, a switch and a failover go on while topics are deleted and created again, and while groups read copies."""
 
+import _thread
 import collections
 import contextlib
 import re
 import time
+from dataclasses import replace
 from unittest import mock
 
 import pytest
@@ -11,17 +13,20 @@ from confluent_kafka import TopicPartition as Position
 
 from odradek.client.admin.topics import create_topics, new_topic
 from odradek.copying.copier import marks, rounds
+from odradek.copying.copier.appender import PieceAppender
 from odradek.copying.migration import finishing, reclaiming, standby
 from odradek.copying.transfer import Transfer
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import Connection
 from odradek.network.client.group_offsets import commit_offsets
+from odradek.network.protocol.origin_tags import Fate
 from tests.cluster.test_standby_port import follow
 from tests.cluster.test_switches import PLAIN, SWITCH, accepts, id_of, records
 from tests.support import wire
 from tests.support.backups import backup
 from tests.support.commands import run
 from tests.support.copy_models import Killed
+from tests.support.filling import set_origin
 from tests.support.moves import Move, administer, commit, committed, member, origin_of
 from tests.support.polling import TIMEOUT_S, eventually
 from tests.support.transactions import transactional_producer
@@ -203,6 +208,96 @@ def test_a_stale_copy_is_no_source_for_the_topic_that_has_replaced_its_origin(mo
     move.refused("is stale", "--once")
     assert f"topic {topic} is left out" in move.back.ok("--once").err
     assert accepts(move.old, topic)
+
+
+def test_a_migration_leaves_the_copies_and_closed_topics_of_other_clusters_alone(move, make_cluster):
+    third = Move(make_cluster(["odradek"]), move.new)
+    copied, clashing = third.topic(), third.topic(name="app-counts-repartition")
+    third.ok("--once")
+    closed = third.back.topic()
+    third.back.ok("--topic", closed, *SWITCH)
+    own = move.topic()
+    move.topic(2, clashing)
+    said = move.refused(f"{clashing} is not moved: on the target, it belongs to another cluster", "--once").err
+    assert (copied in said, closed in said) == (False, False), said
+    assert [origin_of(move.new, each).known_fate for each in (copied, clashing)] == [Fate.EXISTS] * 2
+    assert fail_over(move.new).code == 1
+    assert (move.is_open(own), move.is_open(closed), move.end(clashing)) == (True, False, 10)
+
+
+def test_an_origin_that_names_no_cluster_is_adopted_only_by_the_source_that_has_its_topic(move):
+    """Releases up to 0.14.0 store no cluster."""
+    kept, deleted, recreated = topics = move.topic(), move.topic(), move.topic(name="app-counts-repartition")
+    move.ok("--once")
+    for topic in topics:
+        set_origin(move.new, topic, replace(origin_of(move.new, topic), peer=""))
+    move.old.delete_topic(deleted)
+    recreate(move, recreated)
+    assert f"topic {deleted} refuses producers on the target" in move.refused("is stale", "--once").err
+    assert (origin_of(move.new, deleted).fate, move.end(recreated)) == (Fate.EXISTS, 10)
+    move.old.delete_topic(kept)
+    move.refused("is stale", "--once")
+    assert origin_of(move.new, kept).fate is Fate.DELETED
+
+
+def test_a_follower_keeps_a_stale_copy_that_gets_its_first_records_while_it_is_judged(move):
+    topic, append, survey = move.topic(), PieceAppender.append, standby.Standby._survey
+    first_id = id_of(move.old, topic)
+
+    def append_late(appender, pieces):
+        recreate(move, topic)
+        time.sleep(1.5)  # a survey finds the copy stale and empty
+        return append(appender, pieces)
+
+    def survey_until_judged(follower):
+        survey(follower)
+        if any(each.topic_id != first_id for each in follower.plan.wanted.topics.values()):
+            _thread.interrupt_main()
+            return standby.DEFINITIONS_MS
+        return 100
+
+    with (
+        mock.patch.object(PieceAppender, "append", append_late),
+        mock.patch.object(standby.Standby, "_survey", survey_until_judged),
+        mock.patch.object(standby, "POSITIONS_MS", 100),
+    ):
+        move.run()
+    assert (origin_of(move.new, topic).topic_id, values(move.new, topic)) == (first_id, [b"v"] * 10)
+
+
+def compact(cluster, topic, *pairs):
+    """Write these keys and values, and wait until the cleaner has left only the last value of each key."""
+    for key, value in pairs:
+        assert not wire.produce(cluster.brokers[0], topic, wire.batch([value], keys=[key])).error_code
+
+    def is_clean():
+        wire.produce(cluster.brokers[0], topic, wire.batch([b"v"], keys=[b"k"]))
+        return [it for it in values(cluster, topic) if it != b"v"] == [it for it in dict(pairs).values() if it]
+
+    eventually(is_clean)
+
+
+def test_a_follower_deletes_no_compacted_copy_and_marks_one_that_has_missed_a_tombstone(make_cluster, follow):
+    move = Move(make_cluster(["odradek"], settings={"log.cleaner.backoff.ms": "50"}), make_cluster(["odradek"]))
+    eager = {"cleanup.policy": "compact", "delete.retention.ms": "1", "max.compaction.lag.ms": "1"}
+    for topic in ("missed", "updated"):
+        move.topic(0, topic, configs=eager)
+        compact(move.old, topic, (b"tea", b"1"))
+    move.ok("--once")
+    ids = [id_of(move.new, each) for each in ("missed", "updated")]
+    compact(move.old, "missed", (b"tea", None))
+    compact(move.old, "updated", (b"tea", b"2"), (b"tea", b"3"))
+    port = follow(move.old.bootstrap, move.new.bootstrap)
+    eventually(lambda: port.ready()["code"] == 200, port.said)
+    assert [id_of(move.new, each) for each in ("missed", "updated")] == ids
+    assert [origin_of(move.new, each).may_lack for each in ("missed", "updated")] == [True, False]
+    eventually(lambda: port["lacks"] == {"tombstones": 1} and "--once --topic missed`" in port.said(), port.said)
+    assert "values that the source has deleted" in fail_over(move.new, "--topic", "missed").err
+    assert (move.is_open("missed"), b"1" in values(move.new, "missed")) == (False, True)
+
+    move.ok("--once", "--topic", "missed")
+    move.write("missed", 1, b"later")
+    eventually(lambda: set(values(move.new, "missed")) - {b"v"} == {b"later"} and not port["lacks"], port.said)
 
 
 @pytest.mark.parametrize("selection", [(), ("--topic", "orders,job-*")], ids=["all", "a pattern"])

@@ -99,6 +99,7 @@ def _encode(origin: Origin, copy_id: bytes) -> bytes:
             "has_caught_up": flat.has_caught_up,
             "is_deleted": flat.is_deleted,
             "is_stale": flat.is_stale,
+            "peer": flat.peer,
         }
     )
 
@@ -123,6 +124,7 @@ def _decode(data: bytes | None, version: int, modified_ms: int) -> OriginZnode:
         has_caught_up=bool(value.get("has_caught_up")),
         is_deleted=bool(value.get("is_deleted")),
         is_stale=bool(value.get("is_stale")),
+        peer=str(value.get("peer", "")),
     )
     if value["ends"] is not None:
         flat.ends = checked_ints(value["ends"], "ends")

@@ -264,6 +264,7 @@ def _migrate(
         is_move=True,
         is_partial=selection.is_partial,
         opens=order.finish or order.dry_run,
+        follows=order.follows,
         replication_factor=order.replication_factor,
         allow_risky=order.allow_risky,
         reclaims=order.reclaim,
@@ -272,9 +273,7 @@ def _migrate(
     with audience_of("Copying", target.clock, _tell_change, order.ask) as plain:
         audience = replace(plain, warn=lambda text: plain.warn(order.named(text)))
         transfer = Transfer(target, ours, request, audience, order.throttle or 0)
-        migration = Migration(
-            source, theirs, selection, transfer, without_schemas=given("no_schemas"), follows=order.follows
-        )
+        migration = Migration(source, theirs, selection, transfer, without_schemas=given("no_schemas"))
         plan, problems = migration.survey(), list[str]()
         _name_what_stays(order, plan, selection)
         if order.dry_run:

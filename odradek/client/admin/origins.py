@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Final
 
 from odradek.client.errors import CommandError
@@ -109,6 +109,17 @@ def write_origin(client: ClusterClient, topic: str, origin: Origin | None) -> No
     """Change one topic's origin, and raise its refusal."""
     for error in write_origins(client, {topic: origin}).values():
         raise error
+
+
+def update_copies(
+    client: ClusterClient, origin_ids: Mapping[str, bytes], change: Callable[[str, Filling], Filling]
+) -> set[str]:
+    """Change the origins of the copies that are still being filled from these topics. Returns those that differed."""
+    changes = {}
+    for name, old in read_origins(client, origin_ids).items():
+        if isinstance(old, Filling) and old.topic_id == origin_ids[name] and (new := change(name, old)) != old:
+            changes[name] = new
+    return changes.keys() - write_origins(client, changes)
 
 
 def settled_ends(client: ClusterClient, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:

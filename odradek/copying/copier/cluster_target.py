@@ -179,7 +179,7 @@ class ClusterTarget:
 
 
 def _with_progress(found: Sequence[Tail], origin: Filling) -> list[Tail]:
-    """Return the tails of a topic's partitions, with what `note_progress` has stored."""
+    """Return the tails of a topic's partitions, with the progress that its origin has."""
     checked = zip(found, chain(origin.checked_ends, repeat(0)), strict=False)
     return [tail._replace(complete_ms=origin.complete_ms, checked_end=end) for tail, end in checked]
 

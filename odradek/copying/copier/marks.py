@@ -7,13 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
 from functools import partial
 from itertools import starmap, zip_longest
 from typing import NamedTuple
 
 from odradek.client.admin.open_transactions import name_holders
-from odradek.client.admin.origins import read_origins, settled_ends, write_origins
+from odradek.client.admin.origins import settled_ends, write_origins
 from odradek.client.admin.topics import delete_topics, topics_seen
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
@@ -75,17 +74,6 @@ def mark_empty(client: ClusterClient, origins: Mapping[str, Filling]) -> dict[st
     return failures | raced
 
 
-def note_progress(client: ClusterClient, progress: Mapping[str, Filling]) -> None:
-    """Store how far copies have got, if they are still being filled from the same topics."""
-    changes = {}
-    for name, stored in read_origins(client, progress).items():
-        if isinstance(stored, Filling) and stored.topic_id == progress[name].topic_id:
-            changes[name] = replace(progress[name], history=stored.history, fate=stored.fate)
-            if changes[name] == stored:
-                del changes[name]
-    write_origins(client, changes)
-
-
 def open_copies(
     client: ClusterClient,
     openings: Mapping[str, Opening],
@@ -114,16 +102,17 @@ def closing_topics(
     client: ClusterClient,
     origins: Mapping[str, Origin],
     successors: Mapping[str, bytes],
+    peer: str,
     wait_ms: int,
     taken_over: Callable[[], Collection[str]] = set,
 ) -> Iterator[None]:
-    """Close the topics that have these origins, and wait until their transactions have ended.
+    """Close these topics in favour of successors in the cluster `peer`, and wait until their transactions end.
 
     If that or the block fails, those that were open are opened again, unless their successors have `taken_over`.
     """
     were_open = {name: each for name, each in origins.items() if isinstance(each, Original | Opened)}
     try:
-        closed = {name: Closed(each, successors[name]) for name, each in were_open.items()}
+        closed = {name: Closed(each, successors[name], peer=peer) for name, each in were_open.items()}
         for name, error in write_origins(client, closed).items():
             raise CommandError(f"cannot close topic {name}: {describe(error.code, error.message)}")
         _await_transactions(client, _partitions(client, origins), wait_ms)

@@ -71,7 +71,8 @@ class _Cursor:
 class Copier:
     """Copies the topics `names`. Those that fail move from `topics` to `failures`, with their reasons.
 
-    `bytes_per_second` is 0 for no limit. `warn` is told why a partition is taken afresh.
+    `bytes_per_second` is 0 for no limit. `warn` is told why a partition is taken afresh. With `mark`, a copy that may
+    lack tombstones is not taken afresh: `mark` stores whether it may, and returns whether that has changed.
     """
 
     def __init__(
@@ -84,6 +85,7 @@ class Copier:
         bytes_per_second: int = 0,
         on_progress: Callable[[CopyProgress], None] = lambda progress: None,
         warn: Callable[[str], None] = lambda text: None,
+        mark: Callable[[SourceTopic, bool], bool] | None = None,
     ) -> None:
         self._source = source
         self._target = target
@@ -92,13 +94,16 @@ class Copier:
         self._throttle = Throttler(bytes_per_second, clock)
         self._on_progress = on_progress
         self._warn = warn
+        self._mark = mark
         self._cursors: dict[TopicPartition, _Cursor] = {}
         self._stale: dict[str, dict[int, Staleness]] = {}
         """By topic, the partitions that are to be taken afresh, and why."""
         self._dropped: set[str] = set()
         """The topics that have failed or are stale."""
-        self._doubted: set[TopicPartition] = set()
-        """The partitions whose keys are to be compared with the source's."""
+        self._doubted: dict[str, set[TopicPartition]] = {}
+        """By topic, the partitions whose keys are to be compared with the source's."""
+        self._marked: set[str] = set()
+        """The topics that are marked only until that comparison."""
         self._copied_bytes = self._read_offsets = 0
         self.topics: dict[str, SourceTopic] = {}
         self.failures: dict[str, str] = {}
@@ -245,15 +250,19 @@ class Copier:
 
     def _compare_keys(self) -> None:
         """Find out whether the doubted partitions have missed a tombstone."""
-        doubted, self._doubted = self._doubted, set()
-        for partition in sorted(doubted):
-            if (cursor := self._cursors.get(partition)) and partition.topic not in self._stale:
-                copied = range(cursor.start, cursor.end)
-                verdict = has_deleted_keys(self._source, self._target.as_source(), partition, copied, self._throttle)
-                if verdict or (verdict is None and self._is_late(partition)):
-                    for each in doubted:  # all at once, or each would cost a pass
-                        if each.topic == partition.topic:
-                            self._outdate(each, _MISSED)
+        doubted, marked, self._doubted, self._marked = self._doubted, self._marked, {}, set()
+        for name in sorted(doubted.keys() & self.topics.keys() - self._stale.keys()):
+            has_missed = any(map(self._has_missed_a_tombstone, sorted(doubted[name])))
+            if self._mark and (has_missed or name in marked):
+                self._mark(self.topics[name], has_missed)
+            elif has_missed:
+                for each in doubted[name]:  # all at once, or each would cost a pass
+                    self._outdate(each, _MISSED)
+
+    def _has_missed_a_tombstone(self, partition: TopicPartition) -> bool:
+        copied = range(self._cursors[partition].start, self._cursors[partition].end)
+        verdict = has_deleted_keys(self._source, self._target.as_source(), partition, copied, self._throttle)
+        return self._is_late(partition) if verdict is None else verdict
 
     def _break(self, partition: TopicPartition, staleness: Staleness) -> None:
         """The source does not continue the copy."""
@@ -330,16 +339,21 @@ class Copier:
         | An earlier round | Afresh | Trusted |
         | An earlier copier, when the lifetime may have been shorter | Afresh | The keys are compared |
         | This round | The keys are compared | Trusted |
+
+        With `mark`, the copy is marked instead of taken afresh, and stays so unless its keys pass the comparison.
         """
         cursor, topic = self._cursors[partition], self.topics[partition.topic]
         is_late = self._is_late(partition)
         if cursor.position < cursor.missed_below and (is_late or cursor.complete_ms < topic.retaken_ms):
-            for each, other, _, _ in self._partitions([partition.topic]):
-                if other.position < other.missed_below:  # all at once, or each would cost a pass
-                    self._outdate(each, _MISSED)
-            return False
+            if self._mark is None:
+                for each, other, _, _ in self._partitions([topic.name]):
+                    if other.position < other.missed_below:  # all at once, or each would cost a pass
+                        self._outdate(each, _MISSED)
+                return False
+            if partition not in self._doubted.get(topic.name, ()) and self._mark(topic, True):
+                self._marked.add(topic.name)
         if is_late or (topic.tombstone_ms is not None and cursor.position < cursor.unwatched_below):
-            self._doubted.add(partition)
+            self._doubted.setdefault(topic.name, set()).add(partition)
         return True
 
     def _is_late(self, partition: TopicPartition) -> bool:

@@ -46,6 +46,11 @@ class TopicState:
         checked = self.origin.checked_ends if isinstance(self.origin, Filling) else ()
         return tuple(map(max, zip_longest(self.written, checked, fillvalue=0)))
 
+    @property
+    def may_lack(self) -> bool:
+        """Whether it is an unopened copy that may have missed tombstones."""
+        return isinstance(self.origin, Filling) and self.origin.may_lack
+
     def is_closed_for(self, other: TopicState) -> bool:
         """Return whether it is closed, and the other topic takes the records of its producers."""
         return isinstance(self.origin, Closed) and self.origin.successor == other.topic_id

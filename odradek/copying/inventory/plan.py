@@ -28,7 +28,7 @@ class Standing(Enum):
     OPEN = auto()
     """An open topic that the source continues. It has to be closed first."""
     DIVERGED = auto()
-    """A topic that has offsets beyond those that it has in common with the source, or a stale copy."""
+    """A topic that has offsets beyond those that it has in common with the source, or a copy to be replaced."""
     DONE = auto()
     """An opened copy that lacks nothing."""
 
@@ -43,6 +43,8 @@ class Request:
     """Whether only what belongs to the topics is wanted."""
     opens: bool = True
     """Whether the topics are about to be opened."""
+    follows: bool = False
+    """Whether the command runs unattended. It then marks a copy that may lack tombstones, and does not delete it."""
     names: Mapping[str, str] = field(default_factory=dict)
     """The topics that get other names, and with those neither grants nor positions."""
     replication_factor: int | None = None
@@ -70,7 +72,7 @@ class Findings:
     seen: Declaration | None = None
     """What a follower has read at the source the last time."""
     fates: dict[str, Fate] = field(default_factory=dict)
-    """What the last survey of a move has found of the origins of the target's unopened topics."""
+    """What the last survey of a move has found of the origins of this source's unopened copies."""
     is_target_in_use: bool = False
     """Whether a follower has found an opened copy. The target's other ACLs and its quotas are then its own."""
 

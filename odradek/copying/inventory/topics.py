@@ -41,7 +41,7 @@ def compare_topics(plan: Plan) -> None:
     for name, theirs in sorted(wanted.topics.items()):
         here = request.name_of(name)
         ours = present.topics.get(here)
-        found = _standing_of(name, theirs, ours, request)
+        found = _standing_of(plan, name, theirs, ours)
         if here in present.unread_topics:
             found = f"the target cannot describe it: {present.unread_topics[here]}"
         elif not isinstance(found, str):
@@ -52,7 +52,8 @@ def compare_topics(plan: Plan) -> None:
         plan.standings[name] = found
         if found is not Standing.DONE:
             kept = None if found is Standing.DIVERGED else ours
-            _add_reclaiming(plan, name, theirs, ours)
+            if ours and found in (Standing.OPEN, Standing.DIVERGED):
+                _add_reclaiming(plan, name, theirs, ours)
             _add_definition(plan, name, theirs, kept)
             _add_offsets(plan, name, theirs, kept)
 
@@ -63,8 +64,9 @@ def open_copies_of(wanted: Inventory, present: Inventory) -> list[Opened]:
     return [each for each in origins if isinstance(each, Opened)]
 
 
-def _standing_of(name: str, theirs: TopicState, ours: TopicState | None, request: Request) -> Standing | str:
+def _standing_of(plan: Plan, name: str, theirs: TopicState, ours: TopicState | None) -> Standing | str:
     """Return what the target has in place of a wanted topic, or why that is in the way."""
+    request = plan.request
     if request.is_move and request.opens and ours and has_taken_over(theirs, ours):
         return Standing.DONE
     if refusal := _source_refusal(theirs, ours, request):
@@ -74,10 +76,17 @@ def _standing_of(name: str, theirs: TopicState, ours: TopicState | None, request
     origin, has, wanted = ours.origin, len(ours.ends), len(theirs.ends)
     if _is_done(theirs, ours, request):
         return Standing.DONE
+    is_unrelated = theirs.topic_id == ZERO_UUID or common_ends(theirs, ours) is None
+    if origin.peer not in ("", plan.wanted.cluster_id) and is_unrelated:
+        return f"on the target, it belongs to another cluster, {origin.peer}; {_CURE}"
+    if request.is_move and is_disposable(plan, name):
+        return Standing.DIVERGED
     if request.is_move and is_stale(theirs, ours):
-        return Standing.DIVERGED if request.reclaims or is_disposable(name, theirs, ours) else _STALE.format(name)
+        return Standing.DIVERGED if request.reclaims else _STALE.format(name)
     if origin.is_filling and origin.topic_id != theirs.topic_id:
         return f"it is the copy of another topic on the target; {_CURE}"
+    if ours.may_lack and not request.follows:
+        return f"its copy on the target may have missed tombstones; {_CURE}"
     if isinstance(origin, Gapped):
         is_same = (origin.planned.ends, origin.planned.new_starts) == (theirs.ends, theirs.new_starts)
         return (
@@ -108,9 +117,13 @@ def is_stale(theirs: TopicState, ours: TopicState) -> bool:
     return ours.origin.is_closed and common_ends(theirs, ours) is None
 
 
-def is_disposable(name: str, theirs: TopicState, ours: TopicState) -> bool:
-    """Return whether a stale copy is replaced without a question, because it has no record that could be missed."""
-    return theirs.origin.is_open and is_stale(theirs, ours) and (is_repartition(name) or ours.starts == ours.written)
+def is_disposable(plan: Plan, name: str) -> bool:
+    """Return whether a copy is replaced without a question, because it has no record that could be missed."""
+    theirs, ours = plan.wanted.topics[name], plan.present.topics[name]
+    if not is_stale(theirs, ours):
+        return ours.may_lack and not plan.request.follows
+    is_replaced = theirs.origin.is_open and ours.origin.peer == plan.wanted.cluster_id
+    return is_replaced and (is_repartition(name) or ours.starts == ours.written)
 
 
 def common_ends(theirs: TopicState, ours: TopicState) -> tuple[int, ...] | None:
@@ -183,11 +196,12 @@ def _replica_refusal(plan: Plan, theirs: TopicState, standing: Standing) -> str 
     )
 
 
-def _add_reclaiming(plan: Plan, name: str, theirs: TopicState, ours: TopicState | None) -> None:
-    standing = plan.standings[name]
-    if ours is not None and standing in (Standing.OPEN, Standing.DIVERGED) and ours.origin.is_open:
+def _add_reclaiming(plan: Plan, name: str, theirs: TopicState, ours: TopicState) -> None:
+    if ours.origin.is_open:
         plan.show([Drift("topic", name, CLOSING, "accepted", "refused")], [name])
-    if ours is not None and standing is Standing.DIVERGED and not is_disposable(name, theirs, ours):
+    if is_disposable(plan, name):
+        plan.notes.append(f"the copy of topic {name} is stale or may lack tombstones, and is copied afresh")
+    elif plan.standings[name] is Standing.DIVERGED:
         own = counted(sum(ours.written) - sum(common_ends(theirs, ours) or ()), "offset")
         risk = "their committed records are saved in a topic of their own, and this one is deleted and copied afresh"
         plan.show([Drift("topic", name, f"{own} that the source lacks", "", None, risk)], [name])

@@ -34,6 +34,7 @@ Note = Callable[[str], None]
 
 CLOSING_WAIT_MS = 10_000
 _STALE = "its copy is stale: it has the records of an earlier topic of that name, and its groups' offsets are as old"
+_LACKS = "its copy may have values that the source has deleted, because it may have missed their tombstones"
 
 
 class Outcome(NamedTuple):
@@ -90,7 +91,7 @@ def switch(migration: Migration, plan: Plan, wait_ms: int) -> Outcome:
             return {name for name, each in read_origins(target, names).items() if each.is_open}
         return set()
 
-    with closing_topics(source, origins, successors, wait_ms, taken_over):
+    with closing_topics(source, origins, successors, copies.cluster_id, wait_ms, taken_over):
         now = migration.read_source(is_at_rest=True)
         result = _copy_rest(migration, now)
         still_open = [name for name in result.admitted if not now.topics[name].origin.is_closed]
@@ -182,11 +183,12 @@ def open_without_source(
     filling = {name: it.origin for name, it in found.topics.items() if isinstance(it.origin, Filling)}
     for name, origin in filling.items():
         note(f"The copy of topic {name} is {age_text(origin, found.taken_ms)}.")
-    if stale := [name for name, origin in filling.items() if origin.fate is Fate.RECREATED]:
+    risks = {name: _LACKS for name, origin in filling.items() if origin.may_lack}
+    if risks := risks | {name: _STALE for name, origin in filling.items() if origin.fate is Fate.RECREATED}:
         try:
-            ask([Drift("topic", name, "producers", "refused", "accepted", _STALE) for name in stale])
+            ask([Drift("topic", name, "producers", "refused", "accepted", risk) for name, risk in risks.items()])
         except CommandError:
-            failures |= dict.fromkeys(stale, f"{_STALE}; delete it on the target, or open it with --allow-risky")
+            failures |= {name: f"{it}; delete the copy, or open it with --allow-risky" for name, it in risks.items()}
     openings = {
         name: Opening(_as_it_is(each, each.origin, gap, selection.is_partial), each.written)
         for name, each in found.topics.items()

@@ -6,14 +6,15 @@ leaves the topics that another has opened.
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 
-from odradek.client.admin.origins import read_origins
+from odradek.client.admin.origins import read_origins, update_copies
 from odradek.client.admin.topics import current_ids
 from odradek.client.errors import CommandError
 from odradek.copying.copier.cluster_source import ClusterSource
-from odradek.copying.copier.marks import change_origins, merged, note_progress
+from odradek.copying.copier.marks import change_origins, merged
 from odradek.copying.groups import Group, Positions, read_positions, within
 from odradek.copying.inventory.model import Inventory
 from odradek.copying.inventory.plan import Plan, Standing
@@ -39,6 +40,8 @@ _DELETED = (
     "the source no longer has topic {0}. Its copy stays on the target, and refuses producers until you delete it, or "
     "open it with `odradek migrate --finish --without-source --topic {0}`"
 )
+_UNKNOWN = "topic {} refuses producers on the target, and its origin names no cluster; this source has no such topic"
+_TOMBSTONES = "tombstones that the source has cleaned, unless `odradek migrate --once --topic {}` recopies those topics"
 _HAS_MEMBERS = "group {} has members at the source, which keeps all topics from opening without --allow-risky"
 _TAKEN_OVER = (
     "the target has taken over and lacks it; if it was not deleted on purpose, copy it with --topic and --once"
@@ -59,21 +62,21 @@ class Migration:
         transfer: Transfer,
         *,
         without_schemas: bool = False,
-        follows: bool = False,
     ) -> None:
-        """Change nothing yet. `registry` is the source's. A migration that `follows` runs unattended."""
+        """Change nothing yet. `registry` is the source's."""
         self.source, self.selection, self.transfer = source, selection, transfer
         self._registry = registry
         self._knows_of_schemas = without_schemas or registry is not None
-        self._follows = follows
         self.copier = transfer.copier(ClusterSource(source), ())
+        self._copying = threading.Lock()
+        """Held during a round, so that no copy is judged and replaced while records are on their way to it."""
         self._cluster_id = ""
         self._subjects: Subjects | None = None
         self._groups: Collection[Group] = ()
         self._orphans: dict[str, Fate] = {}
         """The source's own copies of topics that no longer exist. They are left out unless they are named."""
-        self._progress: dict[str, Filling] = {}
-        """As of the last round that has ended for each topic."""
+        self._rounds: dict[str, tuple[bytes, int]] = {}
+        """The id of each topic, and the beginning of the last round that has ended for it."""
 
     def read_source(self, patience_ms: int | None = None, *, is_at_rest: bool = False) -> Inventory:
         """Read the source's positions and offsets; see `read_progress`."""
@@ -95,8 +98,9 @@ class Migration:
 
     def _fates(self, present: Inventory) -> dict[str, Fate]:
         """Ask the source after the target was read, so that the copy of a very new topic is not taken for an orphan."""
-        origins = {name: it.origin for name, it in present.topics.items() if isinstance(it.origin, Filling | Closed)}
-        fates = {}
+        unopened = {name: it.origin for name, it in present.topics.items() if not it.origin.is_open}
+        origins = {name: it for name, it in unopened.items() if it.peer in ("", self._cluster_id)}
+        fates = {name: it.known_fate for name, it in origins.items() if it.is_filling}  # a topic may be hidden
         for name, topic_id in current_ids(self.source, origins).items():
             if topic_id is None:
                 fates[name] = Fate.DELETED
@@ -109,12 +113,12 @@ class Migration:
         """Store the fates, for failovers and backups. A closed topic becomes the copy of its deleted successor."""
         changes = {}
         for name, fate in plan.findings.fates.items():
-            ours = plan.present.topics[name]
-            if isinstance(ours.origin, Closed):
-                history = merged([Ancestor(ours.topic_id, ours.written), *ours.origin.history])
-                changes[name] = Filling(ours.origin.successor, history=history, fate=fate)
-            elif isinstance(ours.origin, Filling) and ours.origin.fate is not fate:
-                changes[name] = replace(ours.origin, fate=fate)
+            origin = (ours := plan.present.topics[name]).origin
+            if isinstance(origin, Closed) and origin.peer:
+                history = merged([Ancestor(ours.topic_id, ours.written), *origin.history])
+                changes[name] = Filling(origin.successor, history=history, fate=fate, peer=origin.peer)
+            elif isinstance(origin, Filling) and origin.fate is not fate and (origin.peer or fate is not Fate.DELETED):
+                changes[name] = replace(origin, fate=fate)
         change_origins(self.transfer.client, changes)
 
     def _require_same_source(self, cluster_id: str) -> None:
@@ -137,16 +141,19 @@ class Migration:
         self._require_same_source(source.metadata([]).cluster_id or "")  # the last answers may be a replacement's
         transfer.findings.fates = fates
         deleted = sorted(name for name, fate in fates.items() if fate is Fate.DELETED)
-        if self._follows:  # once the target serves, its groups' rights and its quotas are no longer the source's
+        if transfer.request.follows:  # once the target serves, its rights and quotas are no longer the source's
             transfer.findings.is_target_in_use = bool(open_copies_of(wanted, present))
             failed = unmatched(wanted.unread_topics, deleted)  # an entry of --topic that has a copy is no mistake
             wanted = replace(wanted, unread_topics={name: wanted.unread_topics[name] for name in failed})
         plan = transfer.plan(wanted := with_allowances(source, wanted, present, transfer.request), present)
-        if failures := unrelated(source, transfer.client, plan) | (_given_up(plan) if self._follows else {}):
+        if failures := unrelated(source, transfer.client, plan) | (_given_up(plan) if plan.request.follows else {}):
             transfer.fail(failures)
             plan = transfer.plan(wanted, present)
         plan.notes += _about_the_selection(plan, self.selection)
-        plan.notes += [*map(_LEFT_OUT.format, sorted(self._orphans)), *map(_DELETED.format, deleted)]
+        plan.notes += map(_LEFT_OUT.format, sorted(self._orphans))
+        plan.notes += [(_DELETED if present.topics[name].origin.peer else _UNKNOWN).format(name) for name in deleted]
+        if lacking := [it for it in plan.topics_that_are(Standing.FILLING) if present.topics[it].may_lack]:
+            plan.lacks["tombstones"] = _TOMBSTONES.format(",".join(lacking))
         if plan.request.opens and not (progress or plan.request.allow_risky):
             plan.notes += map(_HAS_MEMBERS.format, groups_with_members(source, wanted, plan.admitted))
         return plan
@@ -158,7 +165,8 @@ class Migration:
         """
         self.note_fates(plan)
         if plan.topics_that_are(*RECLAIMED):
-            plan = reclaim(self.transfer, plan, self.survey, wait_ms)
+            with self._copying:
+                plan = reclaim(self.transfer, plan, self.survey, wait_ms)
         self.transfer.confirm(plan)
         return self.transfer.prepare(plan)
 
@@ -166,11 +174,10 @@ class Migration:
         """Copy the committed records that these topics have now."""
         copier, began_ms = self.copier, self.source.clock.wall_ms()
         copier.select(names)
-        copier.catch_up(closing)
-        self._progress = {name: it for name, it in self._progress.items() if name in names} | {
-            name: Filling(it.topic_id, complete_ms=began_ms, checked_ends=copier.checked_ends(name), has_caught_up=True)
-            for name, it in copier.topics.items()
-        }
+        with self._copying:
+            copier.catch_up(closing)
+        self._rounds = {name: it for name, it in self._rounds.items() if name in names}
+        self._rounds |= {name: (it.topic_id, began_ms) for name, it in copier.topics.items()}
         self.transfer.recreated.difference_update(copier.topics)
 
     def forget_copier(self) -> None:
@@ -182,15 +189,16 @@ class Migration:
 
         It then neither takes a compacted topic afresh without need, nor takes a deleted marker for a lost record.
         """
-        changed = {}
-        for name, old in read_origins(self.transfer.client, self._progress).items():
-            topic = self.copier.topics.get(name)
-            if isinstance(old, Filling) and name not in self.transfer.recreated:
-                new = self._progress[name] if topic else replace(self._progress[name], checked_ends=old.checked_ends)
-                is_due = not old.has_caught_up or new.complete_ms - old.complete_ms >= precision_ms
-                if is_due or new.checked_ends != old.checked_ends or (topic and topic.is_compacted):
-                    changed[name] = new
-        note_progress(self.transfer.client, changed)
+
+        def noted(name: str, old: Filling) -> Filling:
+            topic, began_ms = self.copier.topics.get(name), self._rounds[name][1]
+            ends = self.copier.checked_ends(name) if topic else old.checked_ends
+            new = replace(old, checked_ends=ends, has_caught_up=True, peer=self._cluster_id)
+            is_due = new != old or began_ms - old.complete_ms >= precision_ms or (topic and topic.is_compacted)
+            return replace(new, complete_ms=began_ms) if is_due else old
+
+        ids = {name: topic_id for name, (topic_id, _) in self._rounds.items() if name not in self.transfer.recreated}
+        update_copies(self.transfer.client, ids, noted)
 
     def compare_positions(self, plan: Plan, progress: Inventory, ends: Mapping[TopicPartition, int]) -> Plan:
         """Return what the target's groups lack of the positions in `progress`, up to the `ends` of the copies."""
@@ -261,8 +269,7 @@ def stalled(plan: Plan, failures: Collection[str]) -> list[str]:
     A stale copy does not count: its topic is gone, and it holds back only the groups that have offsets in it.
     """
     failed = {*plan.refused, *plan.admitted.intersection(failures)}.intersection(plan.wanted.names)
-    copies = {name for name, it in plan.present.topics.items() if it.origin.is_filling}
-    return sorted(name for name in failed & copies if plan.findings.fates.get(name, Fate.EXISTS) is Fate.EXISTS)
+    return sorted(name for name in failed if plan.findings.fates.get(name) is Fate.EXISTS)
 
 
 def _given_up(plan: Plan) -> dict[str, str]:

@@ -6,6 +6,7 @@
 | Is open, and the source continues it | It is closed first. |
 | Has offsets that the source lacks | It is closed, their records are saved in another topic, and it is deleted. |
 | Is a stale copy | The same, but it refuses producers already. |
+| Is a copy that `is_disposable` | It is deleted. |
 
 Each step leaves a state from which a repeated command goes on.
 """
@@ -87,11 +88,11 @@ def reclaim(transfer: Transfer, plan: Plan, survey: Callable[[], Plan], wait_ms:
     if names := plan.topics_that_are(Standing.OPEN, Standing.DIVERGED):
         ours, theirs = plan.present.topics, plan.wanted.topics
         successors = {it: (ours if theirs[it].topic_id == ZERO_UUID else theirs)[it].topic_id for it in names}
-        with closing_topics(client, {name: ours[name].origin for name in names}, successors, wait_ms):
+        with closing_topics(client, {it: ours[it].origin for it in names}, successors, plan.wanted.cluster_id, wait_ms):
             transfer.confirm(plan := survey())  # producers may have written until now
     for name in plan.topics_that_are(Standing.DIVERGED):
-        if not (former := plan.present.topics[name]).origin.is_open:
-            if not is_disposable(name, plan.wanted.topics[name], former):
+        if not plan.present.topics[name].origin.is_open:
+            if not is_disposable(plan, name):
                 _save_surplus(transfer, plan, name)
             try:
                 if _is_unchanged(client, plan, name):
@@ -145,11 +146,11 @@ def _reset_groups(transfer: Transfer, plan: Plan) -> None:
 
 def _refilled(plan: Plan, name: str) -> Filling:
     """The topic lacked nothing when the later of the two was opened."""
-    theirs, ours = plan.wanted.topics[name], plan.present.topics[name]
+    theirs, ours, peer = plan.wanted.topics[name], plan.present.topics[name], plan.wanted.cluster_id
     related = (one.origin for one, other in ((theirs, ours), (ours, theirs)) if one.origin.topic_id == other.topic_id)
     complete_ms = max((each.opened.complete_ms for each in related if each.opened), default=0)
     history = merged([Ancestor(ours.topic_id, ours.written), *theirs.origin.history, *ours.origin.history])
-    return Filling(theirs.topic_id, complete_ms=complete_ms, history=history, has_caught_up=True)
+    return Filling(theirs.topic_id, complete_ms=complete_ms, history=history, has_caught_up=True, peer=peer)
 
 
 def _save_surplus(transfer: Transfer, plan: Plan, name: str) -> None:
