@@ -161,7 +161,8 @@ _CLASSES = {
 }
 """Keys that name a class, and which of them there are: no Java class is run."""
 
-OF_THE_AUTHORIZER = frozenset({"super.users", "allow.everyone.if.no.acl.found"})
+ALLOW_IF_NO_ACL = "allow.everyone.if.no.acl.found"
+OF_THE_AUTHORIZER = frozenset({"super.users", ALLOW_IF_NO_ACL})
 """Keys that are the authorizer's, not the broker's."""
 
 TOPIC_NOT_HONOURED: dict[str, Unkept] = {"message.format.version": NOT_HONOURED["log.message.format.version"]}

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from odradek.broker.config.cross_checks import check_values, synonym_ms
-from odradek.broker.config.honoured import OWN_LISTENER_KEYS, check_dynamic, check_honoured, plain_name
+from odradek.broker.config.honoured import ALLOW_IF_NO_ACL, OWN_LISTENER_KEYS, check_dynamic, check_honoured, plain_name
 from odradek.broker.config.keys.broker import BROKER_KEYS, synonyms_of
 from odradek.broker.config.keys.definition import ConfigError, UpdateMode, invalid, parse_value
 from odradek.broker.config.listeners import Endpoint, parse_endpoints, parse_protocol_map
@@ -158,6 +158,11 @@ class KafkaConfig:
             port = endpoint.port or bound_ports[endpoint.listener_name]
             advertised.append(endpoint.with_address(endpoint.host or socket.getfqdn(), port))
         return advertised
+
+    @property
+    def allows_if_no_acl(self) -> bool:
+        """Whether a resource without ACLs is open to everyone. Only the file can say so."""
+        return self.originals.get(ALLOW_IF_NO_ACL, "").strip().lower() == "true"
 
     def with_listeners(self, named: Mapping[str, str]) -> KafkaConfig:
         """The file's configuration with other keys of listeners. Raises `ConfigError` for listeners that cannot be."""

@@ -60,11 +60,14 @@ class Site:
 
     @cached_property
     def may_allow_everyone(self) -> bool:
-        """Whether a resource without ACLs may be open to all. A broker tells only whether the setting is present."""
+        """Whether a resource without ACLs may be open to all.
+
+        Kafka and earlier releases hide the setting's value, so there it counts as true if it is present.
+        """
         keys, brokers = ["allow.everyone.if.no.acl.found"], self.client.metadata([]).brokers
         results = (describe_configs(self.client, BROKER_RESOURCE, [str(each)], keys)[0] for each in brokers)
         try:
-            return any(each.error_code or each.configs for each in results)
+            return any(each.error_code or any(it.value != "false" for it in each.configs) for each in results)
         except OSError:
             return True
 

@@ -506,9 +506,11 @@ class TestOnOdradek(OnEveryBroker):
         assert root.exported().topics["asked"].partitions == 2
 
 
-def test_a_first_acl_is_risky_where_everyone_is_allowed_without_one(make_cluster, tmp_path):
-    root = Applier(tmp_path, "-b", make_cluster(["odradek"], settings=SECURED).bootstrap)
+@pytest.mark.parametrize(("value", "is_risky"), [("TRUE", True), ("false", False)])
+def test_a_first_acl_is_risky_only_where_everyone_is_allowed_without_one(make_cluster, tmp_path, value, is_risky):
+    settings = SECURED | {"allow.everyone.if.no.acl.found": value, "super.users": "User:ANONYMOUS"}
+    root = Applier(tmp_path, "-b", make_cluster(["odradek"], settings=settings).bootstrap)
     root.ensure("topics: {open: }")
     assert root.changes("users: {first: {produces: open}}") == [
-        ("User:first", "allow write on topic open", None, "", True)
+        ("User:first", "allow write on topic open", None, "", is_risky)
     ]

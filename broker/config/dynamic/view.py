@@ -10,6 +10,7 @@ from typing import Any
 from odradek.broker.config import documentation
 from odradek.broker.config.dynamic import loggers
 from odradek.broker.config.group_config import ALL_GROUP_KEYS, group_default
+from odradek.broker.config.honoured import ALLOW_IF_NO_ACL
 from odradek.broker.config.kafka4 import KAFKA4_DEFAULTS, never, value_of
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys.broker import BROKER_KEYS, synonyms_of
@@ -115,11 +116,15 @@ class ConfigView:
         return entries
 
     def _unknown_entries(self) -> Iterator[ConfigEntry]:
-        """The entries of keys that this broker does not know, without their values, which may be secrets."""
+        """The entries of keys that this broker does not know, without their values, which may be secrets.
+
+        Kafka treats `ALLOW_IF_NO_ACL` so too. Here it has the value in effect, which `odradek apply` needs.
+        """
         levels = self._set_levels()
         for name in dict.fromkeys(name for _, values in levels for name in values if name not in BROKER_KEYS):
+            value = str(self._config.allows_if_no_acl).lower() if name == ALLOW_IF_NO_ACL else None
             synonyms = [Synonym(name, None, source) for source, values in levels if name in values]
-            yield ConfigEntry(name, None, synonyms[0].source, sensitive=True, read_only=True, synonyms=synonyms)
+            yield ConfigEntry(name, value, synonyms[0].source, value is None, read_only=True, synonyms=synonyms)
 
     def _set_levels(self) -> list[tuple[Source, Mapping[str, str]]]:
         config = self._config

@@ -44,7 +44,6 @@ TRACE: Final = logging.DEBUG - 5
 logger = logging.getLogger(AUTHORIZER_LOGGER)
 
 SUPER_USERS: Final = "super.users"
-ALLOW_IF_NO_ACL: Final = "allow.everyone.if.no.acl.found"
 ZOOKEEPER_URL: Final = "authorizer.zookeeper.url"
 
 

@@ -18,13 +18,7 @@ import logging
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.config.keys.definition import ConfigError
-from odradek.broker.security.acl.authorizer import (
-    ALLOW_IF_NO_ACL,
-    SUPER_USERS,
-    ZOOKEEPER_URL,
-    AclAuthorizer,
-    parse_super_users,
-)
+from odradek.broker.security.acl.authorizer import SUPER_USERS, ZOOKEEPER_URL, AclAuthorizer, parse_super_users
 from odradek.broker.security.authorization import AllowEverything, Operation, ResourceType
 from odradek.network.inputs.plugins import make_configured
 
@@ -144,7 +138,7 @@ def make_authorizer(
         zk,
         clock,
         super_users=super_users,
-        allow_if_no_acl=originals.get(ALLOW_IF_NO_ACL, "false").strip().lower() == "true",
+        allow_if_no_acl=config.allows_if_no_acl,
         workers=workers,
     )
     made.start()
