@@ -141,7 +141,7 @@ class NamesForm(Form):
 
     def _check_content(self, written: Written, key: str) -> None:
         for name, each in written.pairs.items():
-            self.name.check(Written(name, each.file, each.line), f"a name in {key}")
+            self.name.check(written.key(name), f"a name in {key}")
             self.value.check(each, name)
 
     def _keywords(self) -> dict[str, object]:
@@ -170,7 +170,7 @@ class KeysForm(Form):
                 word = re.split(r"[:=\s]", name)[0]  # the rest is a value, which may be a password
                 advice = "; write `key: value`" if word != name else _suggestion(word, self.keys)
                 shown = word[:_SHOWN] + ("..." if word != name else "")
-                raise each.error(f"unknown key {shown!r} in {key}{advice}")
+                raise written.key(name).error(f"unknown key {shown!r} in {key}{advice}")
         for name in self.required:
             if name not in written.pairs:
                 raise written.error(f"{key} needs the key {name}")

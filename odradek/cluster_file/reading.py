@@ -1,4 +1,4 @@
-"""Reads cluster files into a `Declaration`. Every mistake is a CommandError with its file and line."""
+"""Reads cluster files into a `Declaration`. Every mistake is a CommandError with its file and location."""
 
 from __future__ import annotations
 

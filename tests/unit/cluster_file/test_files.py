@@ -2,6 +2,7 @@
 
 import json
 import textwrap
+import tracemalloc
 from dataclasses import replace
 
 import jsonschema
@@ -151,8 +152,6 @@ def test_json_with_tabs_is_read():
         ("subjects: {s: missing.avsc}", "missing.avsc: No such file or directory"),
         ("topics: !include more.yaml", "1: YAML tags are not supported"),
         ("topics: &a {t: *a}", "1: this alias has no anchor before it"),
-        ('{"topics": {"t": null,\n"t": {}}}', "2: the key 't' is repeated; merge it with that in line 1"),
-        ('{\n"groups": {"\\ud83d": null}}', "2: a text has half of a surrogate pair"),
         ('{"users": {"u": {"consumes": {"groups": ["a", // old\n "b"]}}}}', "1: comments begin with #"),
         ('{"topics": {\n// ours\n"t": null}}', "2: comments begin with #"),
         ("# nothing", " the file is empty"),
@@ -169,6 +168,48 @@ def test_a_mistake_is_named_with_its_line(text, message):
     found = refusal(text)
     assert found.startswith("c.yaml:")
     assert message in found
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ('{"topcs": {}}', "/: unknown key 'topcs' in the file"),
+        ('{"topics": {"t": null, "t": {}}}', "/topics: the key 't' is repeated"),
+        ('{"topics": {"a.b": {"partitions": 0}}}', "/topics/a.b/partitions: partitions must be an integer"),
+        ('{"quotas": [{"ip": "::1", "quotas": {}}, {"quotas": {}}]}', "/quotas/1: a quota needs a user"),
+        ('{"groups": {"a\\nb": 1}}', "/groups/'a\\nb': "),
+        ('{"groups": {"\\ud83d": null}}', "/groups: a text has half of a surrogate pair"),
+        ('{"users": {"u": {"password=hunter2": 1}}}', "/users/u: unknown key 'password...' in u"),
+        ('{"x-a": ' + "[" * 30 + "]" * 30 + "}", f"/x-a{'/0' * 20}: the file is nested too deeply"),
+    ],
+    ids=lambda each: each[:40],
+)
+def test_a_mistake_in_json_is_named_with_its_path(text, message):
+    assert refusal(text).startswith(f"c.yaml:{message}")
+
+
+def test_numbers_in_json_keep_their_text():
+    numbers = {"a": "1.50", "b": "1e400", "c": "-0", "d": "9" * 5000, "e": "NaN", "f": "false"}
+    configs = ", ".join(f'"{key}": {value}' for key, value in numbers.items())
+    assert parse_text('{"groups": {"g": {"configs": {' + configs + "}}}}", "c.json").groups == {"g": numbers}
+
+
+@pytest.mark.parametrize("item", ["[]", "[[[[]]]]", '{"a":0}', "10"])
+def test_json_beyond_the_limit_is_refused_before_its_values_are_built(item):
+    text = '{"x-a": [' + f"{item}," * (documents.MAX_VALUES + 1) + "0]}"
+    tracemalloc.start()
+    try:
+        assert "more than 1,000,000 values" in refusal(text)
+        assert tracemalloc.get_traced_memory()[1] < 10 * len(text)
+    finally:
+        tracemalloc.stop()
+
+
+@pytest.mark.parametrize("item", [[], {}, 0, '\\",:[{,,,,', "\\"])
+def test_json_may_have_as_many_values_as_the_limit(monkeypatch, item):
+    monkeypatch.setattr(documents, "MAX_VALUES", 100)
+    assert parse_text(json.dumps({"x-a": [item] * 97}), "c.json").topics == {}
+    assert "more than" in refusal(json.dumps({"x-a": [item] * 98}))
 
 
 @pytest.mark.parametrize(
