@@ -43,7 +43,9 @@ class InstalledCluster:
         return host
 
     def open_ports(self, host, ports, origin):
-        addresses = ",".join(NAMES) if origin.endswith("machines") else _SOURCES[origin]
+        addresses = ",".join(
+            ",".join(NAMES) if it.endswith("machines") else _SOURCES[it] for it in origin.split(" and ")
+        )
         host.iptables(f"-I INPUT -p tcp -s {addresses} -m multiport --dports {ports} -j ACCEPT")
 
     def copy_software(self, number):
@@ -75,6 +77,22 @@ class InstalledCluster:
 
     def json(self, line):
         return json.loads(self.shell(f"{line} --json 2>/dev/null"))
+
+    @contextmanager
+    def as_person(self):
+        """Machine 0 switches to the login that the installation page has created."""
+        exports = self.hosts[0].exports
+        before = list(exports)
+        exports += re.findall(r"^    (export ODRADEK_.*)", self._page, re.MULTILINE)
+        try:
+            yield
+        finally:
+            exports[:] = before
+
+    def audit_lines(self, topic):
+        """Searches all machines for the changes of a topic, as the installation page says."""
+        [search] = re.findall(r"^    (journalctl .*)", self._page.replace("shop-orders", topic), re.MULTILINE)
+        return [line for host in self.hosts.values() for line in host.shell(search, exit_codes(search)).splitlines()]
 
     def rebuild_machine_2(self):
         """Loses the machine, and follows the runbook."""

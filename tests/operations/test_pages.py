@@ -4,6 +4,7 @@ Each test leaves three healthy machines to the next. The machines' journals are 
 """
 
 import re
+from collections import Counter
 
 import pytest
 
@@ -39,6 +40,7 @@ def installed(tmp_path_factory):
             host.exports.clear()  # as after a new login
             host.shell(f"printf '%s\\n' {OWN_SETTINGS} >> /etc/odradek/$ID.properties")
         cluster.follow(page_text("installation.md", r"[4-9]\."))
+        cluster.hosts[0].exports.clear()  # the runbooks must also work with the machine's certificate
         cluster.shell("odradek topics create orders --replica-assignment 0:1:2,1:2:0")
         cluster.shell(f"seq 0 {ORDERS[-1]} | odradek produce orders")
         by_hand = {"format the disk": lambda: cluster.hosts[1].insert_disk("b", "/var/lib/odradek/1/b")}
@@ -56,6 +58,11 @@ def cluster(installed):
 
 def records(cluster, topic="orders"):
     return sorted(cluster.shell(f"odradek consume {topic} --from-beginning -e 2>/dev/null").splitlines())
+
+
+def changes(cluster, topic):
+    """Counts a topic's audit lines by principal and action."""
+    return Counter(re.findall(r"principal=(\S+) .* action=(\S+)", "\n".join(cluster.audit_lines(topic))))
 
 
 def unit(host, name):
@@ -80,6 +87,10 @@ def test_installation(cluster):
         return {serial for host in cluster.hosts.values() for serial in host.shell(serials).split()}
 
     cluster.application("exceed_acls")
+    with cluster.as_person():
+        cluster.shell(f"{HEALTH} {WITH_ZOOKEEPER}")
+        cluster.shell("odradek topics create payroll && odradek topics delete payroll")
+    eventually(lambda: changes(cluster, "payroll") == {("User:alice", "create"): 1, ("User:alice", "delete"): 1})
     assert "Mode" not in cluster.shell("echo srvr | openssl s_client -quiet -connect $ADDRESS:2182 || true")
     assert "already trusts" in cluster.shell("bash $FILES/certificates.sh /root/forgotten $ADDRESS", (1,))
     before = served()
@@ -108,6 +119,7 @@ def test_no_name_reaches_the_network_without_a_login(cluster):
 def test_other_users_can_read_no_data_and_no_secret(cluster):
     created = "/var/lib/odradek/$ID/a /var/lib/zookeeper/version-2"
     secrets = "/etc/odradek/{$ID.properties,machine.pem,metrics.password} /etc/prometheus/odradek.password"
+    secrets += " /root/alice.{password,properties}"
     assert cluster.shell(f"find {created} {secrets} -perm /o=rwx") == ""
 
 
@@ -265,11 +277,17 @@ def test_growing_and_shrinking(cluster):
 def test_processes(cluster):
     def open_ports():
         for host in cluster.hosts.values():
-            for port, origin in ((9192, "Applications"), (9193, "machines"), (8180, "Prometheus")):
+            for port, origin in ((9192, "Applications and machines"), (9193, "machines"), (8180, "Prometheus")):
                 cluster.open_ports(host, port, origin)
 
     cluster.follow(page_text("processes.md", "Adding"), {"9192, 9193 and 8180": open_ports})
-    assert len(cluster.json("odradek brokers list")) == 6
+    brokers = [str(each["broker"]) for each in cluster.json("odradek brokers list")]
+    assert len(brokers) == 6
+    with cluster.as_person():
+        cluster.shell(f"odradek topics create spread --replica-assignment {','.join(brokers)}")
+        cluster.shell("for each in {0..5}; do echo record | odradek produce spread -p $each; done")
+        cluster.shell("odradek delete-records spread:{0..5}:-1 && odradek topics delete spread")
+    eventually(lambda: changes(cluster, "spread")["User:alice", "delete-records"] == 6, "a line of each broker")
     cluster.application("advance")
     cluster.follow(page_text("processes.md", "Removing"))
     assert len(cluster.json("odradek brokers list")) == 3
