@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable
 from typing import Any
 
+from odradek.client.admin.log_dirs import describe_log_dirs
 from odradek.client.offsets import find_offsets
 from odradek.client.routing import Failure
 from odradek.log.topic_partition import TopicPartition
@@ -12,8 +13,6 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.message import Request
-from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.socket_wrappers import AuthenticationFailed, ConnectionFailed
 
 BROKER_TIMEOUT_MS = 1_500
@@ -22,13 +21,16 @@ LISTING_TIMEOUT_MS = 30_000
 """For all ACLs or all quotas, of which there may be thousands."""
 
 
-def ask_each(client: ClusterClient, brokers: Iterable[int], request: Request) -> tuple[dict[int, Any], dict[int, str]]:
-    """The answers by broker, and why the others have none. Raises `AuthenticationFailed`."""
+def ask_each(brokers: Iterable[int], ask: Callable[[int, int], Any]) -> tuple[dict[int, Any], dict[int, str]]:
+    """Call `ask` with each broker and a timeout. Returns the responses by broker, and why the others have none.
+
+    Raises `AuthenticationFailed`.
+    """
     answers: dict[int, Any] = {}
     silent: dict[int, str] = {}
     for broker_id in sorted(brokers):
         try:
-            answer = client.call_broker(broker_id, request, BROKER_TIMEOUT_MS)
+            answer = ask(broker_id, BROKER_TIMEOUT_MS)
         except AuthenticationFailed:
             raise
         except (ConnectionFailed, ApiError, UnsupportedVersion) as error:
@@ -42,23 +44,14 @@ def ask_each(client: ClusterClient, brokers: Iterable[int], request: Request) ->
     return answers, silent
 
 
-def replica_sizes(answers: Mapping[int, Any]) -> Iterator[tuple[int, str, TopicPartition, int, int]]:
-    """(broker, directory, partition, bytes, lag) of every replica in answers to DescribeLogDirs."""
-    for broker_id, answer in answers.items():
-        for result in answer.results:
-            for topic in result.topics:
-                for each in topic.partitions:
-                    if not each.is_future_key:
-                        name = TopicPartition(topic.name, each.partition_index)
-                        yield broker_id, result.log_dir, name, each.partition_size, each.offset_lag
-
-
 def log_dirs(
     client: ClusterClient, brokers: Iterable[int], *, include_tiers: bool = False, include_damage: bool = False
 ) -> tuple[dict[int, Any], dict[int, str]]:
     """All directories of the brokers. Needs `Describe` on the cluster."""
-    request = DescribeLogDirsRequest(topics=None, include_tiers=include_tiers, include_damage=include_damage)
-    return ask_each(client, brokers, request)
+    own_fields = {"include_tiers": include_tiers, "include_damage": include_damage}
+    return ask_each(
+        brokers, lambda broker, timeout_ms: describe_log_dirs(client, broker, None, timeout_ms, **own_fields)
+    )
 
 
 def offsets(

@@ -3,10 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import TypeVar, cast
 
 from odradek.client.admin.configs import TOPIC_RESOURCE, describe_configs
-from odradek.client.admin.topics import BROKER_DEFAULT, NOT_YET, create_topic, default_replicas, described_topics
+from odradek.client.admin.topics import (
+    BROKER_DEFAULT,
+    NOT_YET,
+    create_topic,
+    default_replicas,
+    described_topics,
+    topics_seen,
+)
 from odradek.client.batches import reading
 from odradek.client.errors import CommandError
 from odradek.client.fetcher import Fetcher, FetchError, FetchSettings, PartitionGone
@@ -21,7 +29,6 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.fetch import PartitionData
-from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.timer.clock import pause
 
 T = TypeVar("T")
@@ -98,10 +105,9 @@ class SchemasTopic:
         Only the leader is asked: it has the records, and any other broker may hang without harm to the topic.
         """
         name = self.partition.topic
-        request = MetadataRequest(topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=False)
-        (found,) = self.client.call_leader(name, 0, request).topics
-        if found.error_code:
-            raise ApiError(ErrorCode.of(found.error_code), name)
+        found = topics_seen(partial(self.client.call_leader, name, 0), [name])[name]
+        if found.error:
+            raise ApiError(found.error, name)
         if found.topic_id != self._topic_id:
             raise self._lost("was deleted and created again")
 

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 
 import click
 
+from odradek.client.admin.log_dirs import Sizes, describe_log_dirs, largest_replicas, replica_sizes
 from odradek.client.placement.balance import Broker, Placement, Plan, PlanError
 from odradek.client.placement.fitted_plan import fitted_plan
 from odradek.client.placement.machines import brokers_for_plan
@@ -19,32 +20,21 @@ from odradek.network.inputs.limits import load_json
 from odradek.network.inputs.repeated_options import CheckedCommand
 from odradek.network.inputs.text_files import read_text
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.reporting.plurals import counted
 from odradek.spark_jobs.driver.session import Launch, cluster_options, say, spark_options
 from odradek.spark_jobs.jobs.reports.output_file import OutputFile
 from odradek.spark_jobs.jobs.reports.page import bars, heading, page, paragraph, table
 from odradek.spark_jobs.options.connection import open_cluster
 
-Sizes = dict[tuple[str, int], int]
 
-
-def replica_sizes(client: ClusterClient) -> dict[int, Sizes]:
-    """Bytes on disk by broker and partition; replicas that are being moved in do not count."""
-    found: dict[int, Sizes] = {}
-    for broker in client.brokers():
-        sizes = found.setdefault(broker, {})
-        for result in client.call_broker(broker, DescribeLogDirsRequest(topics=None)).results:
-            if result.error_code:
-                raise ApiError(
-                    ErrorCode.of(result.error_code),
-                    f"cannot describe log directory {result.log_dir} of broker {broker}",
-                )
-            for topic in result.topics:
-                for each in topic.partitions:
-                    if not each.is_future_key:
-                        sizes[topic.name, each.partition_index] = each.partition_size
-    return found
+def partition_sizes(client: ClusterClient) -> Sizes:
+    """The bytes of each partition's largest replica. Raises ApiError if a log directory has failed."""
+    responses = {broker: describe_log_dirs(client, broker) for broker in client.brokers()}
+    for broker, response in responses.items():
+        for each in response.results:
+            if code := ErrorCode.of(each.error_code):
+                raise ApiError(code, f"cannot describe log directory {each.log_dir} of broker {broker}")
+    return largest_replicas(map(replica_sizes, responses.values()))
 
 
 def read_cluster(
@@ -52,17 +42,14 @@ def read_cluster(
 ) -> tuple[list[Broker], list[Placement]]:
     """Brokers and placements of a running cluster; ``traffic`` is bytes/s by ``topic-partition``."""
     metadata, _, targets = visible_placements(client, None, say)
-    by_partition: Sizes = {}
-    for sizes in replica_sizes(client).values():
-        for partition, size in sizes.items():
-            by_partition[partition] = max(size, by_partition.get(partition, 0))
+    by_partition = partition_sizes(client)
     brokers = brokers_for_plan(client, metadata)
     placements = [
         Placement(
             name,
             number,
             list(targets[TopicPartition(name, number)]),
-            by_partition.get((name, number), 0),
+            by_partition.get(TopicPartition(name, number), 0),
             traffic.get(f"{name}-{number}", 0.0),
         )
         for name, topic in sorted(metadata.topics.items())

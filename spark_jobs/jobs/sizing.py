@@ -15,7 +15,7 @@ from typing import Any
 
 from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs.driver.session import Launch, heap_bytes, is_connect, say
-from odradek.spark_jobs.jobs.reassignment_plan import replica_sizes
+from odradek.spark_jobs.jobs.reassignment_plan import partition_sizes
 from odradek.spark_jobs.options.connection import open_cluster
 from odradek.spark_jobs.options.read import Partition, ReadOptions, StreamBounds
 
@@ -115,15 +115,12 @@ def topic_bytes(source_options: Mapping[str, str], on_disk: Mapping[Partition, i
 def sizes_on_disk(source_options: Mapping[str, str]) -> dict[Partition, int]:
     """Bytes on disk by partition, of the largest replica, in the cluster that these options lead into; empty where the
     brokers do not tell."""
-    found: dict[Partition, int] = {}
     try:
         with open_cluster(source_options) as client:
-            for sizes in replica_sizes(client).values():
-                for partition, size in sizes.items():
-                    found[partition] = max(size, found.get(partition, 0))
+            return dict(partition_sizes(client).items())
     except (ApiError, OSError) as error:
         say(f"cannot get partition sizes from the brokers: {error}")
-    return found
+        return {}
 
 
 def local_bytes(*paths: str) -> int | None:

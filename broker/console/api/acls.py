@@ -2,39 +2,33 @@
 
 from __future__ import annotations
 
+from functools import partial
 from http import HTTPStatus
 from typing import Any
 
 from odradek.broker.console.access import Problem
 from odradek.broker.console.question import Question
 from odradek.broker.console.reading import LISTING_TIMEOUT_MS
-from odradek.broker.security.acl.bindings import ANY, OPERATION_NAMES, PATTERN_NAMES, PERMISSION_NAMES, TYPE_NAMES
+from odradek.broker.security.acl.bindings import OPERATION_NAMES, PATTERN_NAMES, PERMISSION_NAMES, TYPE_NAMES
+from odradek.client.admin.acls import describe_acls
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
 
 _UNKNOWN = "Unknown"
 
 
 def acls(client: ClusterClient, _question: Question) -> Any:
     """A row for each ACL: principal, permission, operation, resource type, resource name, pattern type, host."""
-    request = DescribeAclsRequest(
-        resource_type_filter=ANY,
-        resource_name_filter=None,
-        pattern_type_filter=ANY,
-        principal_filter=None,
-        host_filter=None,
-        operation=ANY,
-        permission_type=ANY,
-    )
-    response = client.call_any(request, LISTING_TIMEOUT_MS)
-    code = ErrorCode.of(response.error_code)
-    if code is ErrorCode.SECURITY_DISABLED:
-        return {"supported": False, "acls": []}
-    if code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
-        raise Problem(HTTPStatus.FORBIDDEN, code.name, "Listing ACLs requires Describe on the cluster.")
-    if code is not ErrorCode.NONE:
-        raise ApiError(code, response.error_message)
+    try:
+        resources = describe_acls(partial(client.call_any, timeout_ms=LISTING_TIMEOUT_MS))
+    except ApiError as error:
+        if error.code is ErrorCode.SECURITY_DISABLED:
+            return {"supported": False, "acls": []}
+        if error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            raise Problem(
+                HTTPStatus.FORBIDDEN, error.code.name, "Listing ACLs requires Describe on the cluster."
+            ) from None
+        raise
     rows = [
         [
             acl.principal,
@@ -45,7 +39,7 @@ def acls(client: ClusterClient, _question: Question) -> Any:
             PATTERN_NAMES.get(resource.pattern_type, _UNKNOWN).lower(),
             acl.host,
         ]
-        for resource in response.resources
+        for resource in resources
         for acl in resource.acls
     ]
     return {"supported": True, "acls": sorted(rows, key=lambda row: (row[0], row[3], row[4], row))}

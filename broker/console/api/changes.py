@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.admin.configs import TOPIC_RESOURCE
@@ -9,19 +10,17 @@ from odradek.broker.console.api.resets import reset_offsets
 from odradek.broker.console.api.topics import refuse_internal, visible_topic
 from odradek.broker.console.question import Question, cluster_refused, outcome_unknown, refused
 from odradek.broker.console.words import told
+from odradek.client.admin import records
 from odradek.client.admin.configs import alter_configs
 from odradek.client.admin.topics import create_topic as create
-from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
+from odradek.client.admin.topics import delete_topics, grow_topics
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client import group_offsets
+from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
-from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
 from odradek.network.protocol.messages.delete_records import (
-    DeleteRecordsPartition,
     DeleteRecordsPartitionResult,
-    DeleteRecordsRequest,
-    DeleteRecordsTopic,
 )
-from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 
 if TYPE_CHECKING:
     from odradek.broker.console.room import Reader
@@ -29,7 +28,6 @@ if TYPE_CHECKING:
 TIMEOUT_MS = 5_000
 MAX_CONFIGS = 50
 MAX_PARTITIONS = 10_000
-_ALL = -1
 _REASONS: dict[int, str] = {
     ErrorCode.POLICY_VIOLATION: "Records can be deleted only if the topic's cleanup.policy includes delete.",
 }
@@ -50,10 +48,7 @@ def add_partitions(client: ClusterClient, question: Question) -> Any:
     name = question.text("topic")
     refuse_internal(name, "add partitions to")
     count = question.number("partitions", low=1, high=MAX_PARTITIONS)
-    grown = CreatePartitionsTopic(name=name, count=count, assignments=None)
-    request = CreatePartitionsRequest(topics=[grown], timeout_ms=TIMEOUT_MS, validate_only=False)
-    (result,) = client.call_controller(request).results
-    _check(result.error_code, result.error_message)
+    _check(*grow_topics(client, {name: count}, TIMEOUT_MS, patience_ms=TIMEOUT_MS)[0])
     return {}
 
 
@@ -61,11 +56,7 @@ def delete_topic(client: ClusterClient, question: Question) -> Any:
     """Delete a topic and all that is in it. The request must confirm its name."""
     name = question.text("name")
     _confirmed(question, name)
-    request = DeleteTopicsRequest(
-        topics=[DeleteTopicState(name=name)], topic_names=[name], timeout_ms=TIMEOUT_MS
-    )  # fmt: skip
-    (result,) = client.call_controller(request).responses
-    _check(result.error_code, result.error_message)
+    _check(*delete_topics(client, [name], TIMEOUT_MS, patience_ms=TIMEOUT_MS)[0])
     return {}
 
 
@@ -98,7 +89,7 @@ def empty_topic(client: ClusterClient, question: Question) -> Any:
     codes: dict[int, int] = dict.fromkeys(by_leader.pop(-1, ()), ErrorCode.LEADER_NOT_AVAILABLE)
     for numbers in by_leader.values():
         try:
-            results = _delete_before(client, name, numbers, _ALL)
+            results = _delete_before(client, name, numbers, records.TO_THE_END)
         except (ApiError, OSError) as error:
             codes |= dict.fromkeys(numbers, error.code if isinstance(error, ApiError) else ErrorCode.REQUEST_TIMED_OUT)
         else:
@@ -115,20 +106,15 @@ def _delete_before(
     client: ClusterClient, topic: str, numbers: list[int], offset: int
 ) -> list[DeleteRecordsPartitionResult]:
     """Send DeleteRecords for partitions that have one leader, and return their results."""
-    partitions = [DeleteRecordsPartition(partition_index=number, offset=offset) for number in numbers]
-    request = DeleteRecordsRequest(
-        topics=[DeleteRecordsTopic(name=topic, partitions=partitions)], timeout_ms=TIMEOUT_MS
-    )  # fmt: skip
-    (answered,) = client.call_leader(topic, numbers[0], request, TIMEOUT_MS + 2_000).topics
-    return list(answered.partitions)
+    call = partial(client.call_leader, topic, numbers[0], timeout_ms=TIMEOUT_MS + 2_000)
+    return list(records.delete_records(call, {TopicPartition(topic, n): offset for n in numbers}, TIMEOUT_MS).values())
 
 
 def delete_group(client: ClusterClient, question: Question) -> Any:
     """Delete a group without members, of any type, and its offsets. The request must confirm its name."""
     group = question.text("group")
     _confirmed(question, group)
-    (result,) = client.call_coordinator(group, GROUP_COORDINATOR, DeleteGroupsRequest(groups_names=[group])).results
-    _check(result.error_code, None)
+    _check(group_offsets.delete_group(client, group), None)
     return {}
 
 

@@ -10,9 +10,10 @@ from odradek.broker.console.access import Problem
 from odradek.broker.console.api.configs import configs
 from odradek.broker.console.api.transactions import lasting
 from odradek.broker.console.question import Question, cluster_refused
-from odradek.broker.console.reading import log_dirs, offsets, replica_sizes
+from odradek.broker.console.reading import log_dirs, offsets
 from odradek.client.admin.damage import damage_lines, damaged
 from odradek.client.admin.election_waits import summary, waits
+from odradek.client.admin.log_dirs import largest_replicas, replica_sizes, replicas_in
 from odradek.client.admin.tier_sizes import tier_sizes
 from odradek.client.offsets import EARLIEST, LATEST
 from odradek.controller.topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
@@ -68,12 +69,9 @@ def sizes(client: ClusterClient, _question: Question) -> Any:
     `Describe` on the cluster; without it there is nothing but the reason."""
     answers, silent = log_dirs(client, client.brokers(), include_damage=True)
     seen = client.metadata()
-    largest: dict[TopicPartition, int] = {}
-    by_broker: dict[int, int] = dict.fromkeys(answers, 0)
-    for broker_id, _, tp, size, _ in replica_sizes(answers):
-        by_broker[broker_id] += size
-        if size > largest.get(tp, -1):
-            largest[tp] = size
+    of_brokers = {broker_id: replica_sizes(answer) for broker_id, answer in answers.items()}
+    largest = largest_replicas(of_brokers.values())
+    by_broker = {broker_id: sum(own.values()) for broker_id, own in of_brokers.items()}
     by_topic: dict[str, int] = {}
     for tp, size in largest.items():
         by_topic[tp.topic] = by_topic.get(tp.topic, 0) + size
@@ -126,9 +124,10 @@ def topic(client: ClusterClient, question: Question) -> Any:
         if tp.topic == name and (leader := seen.leader(*tp)) is not None and leader.id == broker_id
     }
     copies: dict[int, list[Any]] = {}
-    for broker_id, directory, tp, size, lag in replica_sizes(answers):
-        if tp.topic == name:
-            copies.setdefault(tp.partition, []).append([broker_id, directory, size, lag])
+    for broker_id, answer in answers.items():
+        for tp, directory, size, lag, is_future in replicas_in(answer.results):
+            if tp.topic == name and not is_future:
+                copies.setdefault(tp.partition, []).append([broker_id, directory, size, lag])
     return {
         "name": name,
         "id": str(found.topic_id.hex()),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from http import HTTPStatus
 from typing import Any, NamedTuple
 
@@ -9,11 +10,11 @@ from odradek.broker.console.access import Problem
 from odradek.broker.console.question import Question
 from odradek.broker.console.reading import ask_each
 from odradek.broker.console.words import told
+from odradek.client.admin.open_transactions import describe_transaction, describe_transactions, list_transactions
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.describe_transactions import DescribeTransactionsRequest
-from odradek.network.protocol.messages.list_transactions import ListTransactionsRequest
+from odradek.network.protocol.messages.describe_transactions import TransactionState
 
 LASTING_MS = 3_000
 """Healthy producers have shorter transactions open all the time."""
@@ -36,17 +37,19 @@ class Lasting(NamedTuple):
 
 def lasting(client: ClusterClient) -> list[Lasting]:
     """Those that the user may describe, the oldest first, from the coordinators that respond."""
-    request = ListTransactionsRequest(state_filters=_OPEN, duration_filter=LASTING_MS)
-    found = []
-    for broker_id, listing in ask_each(client, client.brokers(), request)[0].items():
+
+    def ask(broker_id: int, timeout_ms: int) -> list[TransactionState]:
+        listing = list_transactions(client, broker_id, timeout_ms, state_filters=_OPEN, duration_filter=LASTING_MS)
         names = [each.transactional_id for each in listing.transaction_states[:_MAX_DESCRIBED]]
-        describe = DescribeTransactionsRequest(transactional_ids=names)
-        for response in ask_each(client, [broker_id] if names else [], describe)[0].values():
-            found += [
-                Lasting(each.transaction_start_time_ms, each.transactional_id, frozenset(_partitions(each)))
-                for each in response.transaction_states
-            ]
-    return sorted(found)
+        return (
+            describe_transactions(partial(client.call_broker, broker_id, timeout_ms=timeout_ms), names) if names else []
+        )
+
+    return sorted(
+        Lasting(each.transaction_start_time_ms, each.transactional_id, frozenset(_partitions(each)))
+        for states in ask_each(client.brokers(), ask)[0].values()
+        for each in states
+    )
 
 
 def _partitions(described: Any) -> list[TopicPartition]:
@@ -55,7 +58,7 @@ def _partitions(described: Any) -> list[TopicPartition]:
 
 def transactions(client: ClusterClient, _question: Question) -> Any:
     """A row for each transactional id: id, producer id, state, coordinator."""
-    answers, silent = ask_each(client, client.brokers(), ListTransactionsRequest())
+    answers, silent = ask_each(client.brokers(), partial(list_transactions, client))
     found = {
         each.transactional_id: [each.transactional_id, each.producer_id, each.transaction_state, broker_id]
         for broker_id, answer in answers.items()
@@ -67,8 +70,7 @@ def transactions(client: ClusterClient, _question: Question) -> Any:
 def transaction(client: ClusterClient, question: Question) -> Any:
     """One transactional id: its producer, and the partitions of the transaction that is open."""
     name = question.text("id")
-    request = DescribeTransactionsRequest(transactional_ids=[name])
-    (found,) = client.call_coordinator(name, TRANSACTION_COORDINATOR, request).transaction_states
+    found = describe_transaction(client, name)
     if found.error_code:
         error = ErrorCode.of(found.error_code)
         raise Problem(HTTPStatus.NOT_FOUND, error.name, told(error))

@@ -15,8 +15,7 @@ from typing import TYPE_CHECKING, Any
 from odradek.broker.console.access import SAFE_HEADERS, Problem
 from odradek.broker.console.question import Question
 from odradek.broker.monitoring.http.messages import JSON, HttpRequest, HttpResponse
-from odradek.client.admin.permissions import DESCRIBE
-from odradek.network.protocol.messages.describe_cluster import DescribeClusterRequest
+from odradek.client.admin.permissions import DESCRIBE, may_on_cluster
 
 if TYPE_CHECKING:
     from odradek.broker.console.internals.sampling import Sampler
@@ -109,6 +108,4 @@ class Internals:
 
 def _may_look_inside(client: ClusterClient, _question: Question) -> Any:
     """Whether the user has `Describe` on the cluster, without which sizes of replicas are not told either (KIP-430)."""
-    answer = client.call_any(DescribeClusterRequest(include_cluster_authorized_operations=True))
-    # If the operations are withheld, only the sign bit is set.
-    return {"internals": bool(answer.cluster_authorized_operations >> DESCRIBE & 1)}
+    return {"internals": may_on_cluster(client, DESCRIBE)}

@@ -9,12 +9,12 @@ from odradek.broker.admin.configs import BROKER_RESOURCE, LOGGER_RESOURCE
 from odradek.broker.config.dynamic.view import Source
 from odradek.cli.admin.config_entities import Entity
 from odradek.client.admin.configs import alter_configs, describe_configs
+from odradek.client.admin.quotas import alter_quota_entries, describe_quotas
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages import alter_client_quotas as alter_quotas
-from odradek.network.protocol.messages.describe_client_quotas import ComponentData, DescribeClientQuotasRequest
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.describe_client_quotas import ComponentData
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsResourceResult
 
 _EXACT, _DEFAULT, _ANY = 0, 1, 2
@@ -83,11 +83,12 @@ def quotas_of(client: ClusterClient, entity: Entity) -> dict[str, list[Value]]:
         kind = _ANY if part.name is None else _EXACT if part.name else _DEFAULT
         match = part.name if kind == _EXACT else None
         components.append(ComponentData(entity_type=part.kind.quota_type, match_type=kind, match=match))
-    response = client.call_any(DescribeClientQuotasRequest(components=components, strict=True))
-    if response.error_code:
-        raise CommandError(_problem(str(entity), response.error_code, response.error_message))
+    try:
+        entries = describe_quotas(client.call_any, components)
+    except ApiError as error:
+        raise CommandError(_problem(str(entity), error.code, error.message)) from None
     found = {}
-    for entry in response.entries or []:
+    for entry in entries:
         names = [
             f"{each.entity_type} {each.entity_name}"
             if each.entity_name is not None
@@ -116,22 +117,16 @@ def change(client: ClusterClient, entity: Entity, changes: Mapping[str, str | No
 def _change_quotas(
     client: ClusterClient, entity: Entity, changes: Mapping[str, str | None], validate_only: bool
 ) -> None:
-    operations = []
+    values: dict[str, float | None] = {}
     for key, value in changes.items():
         if key.startswith("SCRAM-"):
             raise CommandError(f"{key}: credentials are set with `odradek users set`", exit_code=2)
         try:
-            number = 0.0 if value is None else float(value)
+            values[key] = None if value is None else float(value)
         except ValueError:
             raise CommandError(f"{key}={value}: a quota must be a number", exit_code=2) from None
-        operations.append(alter_quotas.OpData(key=key, value=number, remove=value is None))
-    names = [
-        alter_quotas.EntityData(entity_type=part.kind.quota_type, entity_name=part.name or None)
-        for part in entity.parts
-    ]
-    entry = alter_quotas.EntryDataRequest(entity=names, ops=operations)
-    request = alter_quotas.AlterClientQuotasRequest(entries=[entry], validate_only=validate_only)
-    (result,) = client.call_controller(request).entries
+    parts = [(part.kind.quota_type, part.name or None) for part in entity.parts]
+    (result,) = alter_quota_entries(client, [(parts, values)], validate_only=validate_only)
     if result.error_code:
         raise CommandError(_problem(str(entity), result.error_code, result.error_message))
 

@@ -14,6 +14,7 @@ from odradek.cli.replicas.factor_changes import FactorChanger
 from odradek.cli.replicas.reassign import ignore_space_option, throttle_option
 from odradek.cli.terminal.output import say, warn
 from odradek.client.admin.configs import DEFAULT_CONFIG, TOPIC_RESOURCE, alter_configs, config_value, describe_configs
+from odradek.client.admin.log_dirs import describe_log_dirs
 from odradek.client.admin.origins import refusing_topics
 from odradek.client.admin.tier_sizes import TierSizes, tier_sizes
 from odradek.client.admin.topics import BROKER_DEFAULT, add_partitions, create_topic, delete_topics
@@ -21,11 +22,10 @@ from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.placement.replicas import Ongoing, ongoing
 from odradek.client.refusals import check_code
-from odradek.log.topic_partition import TopicPartition, by_topic
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata, TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
 from odradek.network.protocol.uuids import ZERO_UUID, to_text
 
 DYNAMIC_TOPIC_CONFIG = 1
@@ -341,10 +341,9 @@ def _sizes_at_leaders(client: ClusterClient, topics: Iterable[TopicMetadata]) ->
     leaders = {TopicPartition(each.name, n): p.leader for each in topics for n, p in each.partitions.items()}
     found = dict.fromkeys(leaders, TierSizes())
     for broker in sorted(set(leaders.values()) - {-1}):
-        led = by_topic(each for each, leader in leaders.items() if leader == broker)
-        asked = [DescribableLogDirTopic(topic=name, partitions=numbers) for name, numbers in led.items()]
+        led = [each for each, leader in leaders.items() if leader == broker]
         try:
-            response = client.call_broker(broker, DescribeLogDirsRequest(topics=asked, include_tiers=True), _TIMEOUT_MS)
+            response = describe_log_dirs(client, broker, led, _TIMEOUT_MS, include_tiers=True)
         except (OSError, ApiError) as error:
             warn(f"cannot read the sizes on broker {broker}: {error}")
             continue

@@ -2,12 +2,21 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import click
 
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.terminal.option_types import Milliseconds
 from odradek.cli.terminal.output import rows, say, warn
-from odradek.client.admin.open_transactions import ONGOING, describe_producers, open_transactions
+from odradek.client.admin.open_transactions import (
+    ONGOING,
+    describe_producers,
+    describe_transaction,
+    describe_transactions,
+    list_transactions,
+    open_transactions,
+)
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
 from odradek.client.transaction import Transaction, TransactionError
@@ -17,8 +26,6 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_producers import (
     PartitionResponse,
 )
-from odradek.network.protocol.messages.describe_transactions import DescribeTransactionsRequest
-from odradek.network.protocol.messages.list_transactions import ListTransactionsRequest
 from odradek.network.protocol.messages.write_txn_markers import (
     WritableTxnMarker,
     WritableTxnMarkerTopic,
@@ -41,13 +48,10 @@ def command() -> None:
 def list_(bootstrap_server: str, states: tuple[str, ...], running_longer_than_ms: int | None) -> None:
     """List the transactional ids of all coordinators."""
     found: list[list[object]] = []
-    request = ListTransactionsRequest(
-        state_filters=list(states),
-        duration_filter=-1 if running_longer_than_ms is None else running_longer_than_ms,
-    )
+    duration_ms = -1 if running_longer_than_ms is None else running_longer_than_ms
     with cluster(bootstrap_server) as client:
         for broker_id in sorted(client.brokers()):
-            response = client.call_broker(broker_id, request)
+            response = list_transactions(client, broker_id, state_filters=list(states), duration_filter=duration_ms)
             check_code(response.error_code, None)
             for name in response.unknown_state_filters:
                 raise CommandError(
@@ -63,10 +67,9 @@ def list_(bootstrap_server: str, states: tuple[str, ...], running_longer_than_ms
 @bootstrap_option
 def describe_(transactional_id: str, bootstrap_server: str) -> None:
     """Show the state, producer and partitions of TRANSACTIONAL_ID."""
-    request = DescribeTransactionsRequest(transactional_ids=[transactional_id])
     with cluster(bootstrap_server) as client:
         coordinator = client.coordinator(transactional_id, TRANSACTION_COORDINATOR)
-        (state,) = client.call_coordinator(transactional_id, TRANSACTION_COORDINATOR, request).transaction_states
+        state = describe_transaction(client, transactional_id)
     if state.error_code == ErrorCode.TRANSACTIONAL_ID_NOT_FOUND:
         raise CommandError(
             f"there is no transactional id {transactional_id} (TRANSACTIONAL_ID_NOT_FOUND); `odradek "
@@ -136,8 +139,7 @@ def _fence(bootstrap_server: str, prefix: str, topic: str | None, dry_run: bool)
     with cluster(bootstrap_server) as client:
         names = [name for each in sorted(client.brokers()) for name in open_transactions(client, each, prefix)]
         for name in sorted(names):
-            request = DescribeTransactionsRequest(transactional_ids=[name])
-            (state,) = client.call_coordinator(name, TRANSACTION_COORDINATOR, request).transaction_states
+            state = describe_transaction(client, name)
             check_code(state.error_code, None, name)
             topics = [each.topic for each in state.topics]
             if state.transaction_state != ONGOING or (topic is not None and topic not in topics):
@@ -201,12 +203,8 @@ def _known_producers(client: ClusterClient) -> dict[int, set[tuple[str, int]]]:
     """Producer id to the partitions that its coordinator has in its open transaction."""
     known: dict[int, set[tuple[str, int]]] = {}
     for broker_id in client.brokers():
-        listed = client.call_broker(broker_id, ListTransactionsRequest(duration_filter=-1)).transaction_states
-        names = [state.transactional_id for state in listed]
-        if not names:
-            continue
-        described = client.call_broker(broker_id, DescribeTransactionsRequest(transactional_ids=names))
-        for state in described.transaction_states:
+        names = [state.transactional_id for state in list_transactions(client, broker_id).transaction_states]
+        for state in describe_transactions(partial(client.call_broker, broker_id), names) if names else ():
             partitions = {(topic.topic, p) for topic in state.topics for p in topic.partitions}
             known.setdefault(state.producer_id, set()).update(partitions)
     return known

@@ -8,16 +8,11 @@ import click
 
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.terminal.output import rows, say
-from odradek.client.admin.users import list_users, new_password
+from odradek.client.admin.users import CredentialChange, alter_users, list_users, new_password, no_password
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
 from odradek.network.inputs.text_files import MAX_BYTES, TextError, decode, marked_encoding
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.message import Request
-from odradek.network.protocol.messages.alter_user_scram_credentials import (
-    AlterUserScramCredentialsRequest,
-    ScramCredentialDeletion,
-)
 from odradek.network.sasl.scram_credential import MAX_ITERATIONS, MECHANISMS, MIN_ITERATIONS
 
 _mechanism = click.option(
@@ -68,8 +63,7 @@ def set_(user: str, bootstrap_server: str, mechanism: str, iterations: int, pass
         password = _first_line(password_file)
     if not password:
         raise CommandError("the password is empty", exit_code=2)
-    change = new_password(user, mechanism, password, iterations)
-    _alter(bootstrap_server, AlterUserScramCredentialsRequest(upsertions=[change]))
+    _alter(bootstrap_server, new_password(user, mechanism, password, iterations))
     say(f"Set the {mechanism} credential of user {user}.", user=user, mechanism=mechanism, set=True)
 
 
@@ -79,8 +73,7 @@ def set_(user: str, bootstrap_server: str, mechanism: str, iterations: int, pass
 @_mechanism
 def delete(user: str, bootstrap_server: str, mechanism: str) -> None:
     """Delete the credential of USER for one mechanism."""
-    change = ScramCredentialDeletion(name=user, mechanism=MECHANISMS[mechanism].code)
-    _alter(bootstrap_server, AlterUserScramCredentialsRequest(deletions=[change]))
+    _alter(bootstrap_server, no_password(user, mechanism))
     say(f"Deleted the {mechanism} credential of user {user}.", user=user, mechanism=mechanism, deleted=True)
 
 
@@ -94,9 +87,7 @@ def _first_line(file: BinaryIO) -> str:
         raise CommandError(f"--password-file: {error}", exit_code=2) from None
 
 
-def _alter(bootstrap_server: str, request: Request) -> None:
+def _alter(bootstrap_server: str, change: CredentialChange) -> None:
     with cluster(bootstrap_server) as client:
-        (result,) = client.call_controller(request).results
-    check_code(
-        result.error_code, f"user {result.user}: {result.error_message or ErrorCode.of(result.error_code).message}"
-    )
+        ((code, message),) = alter_users(client, [change])
+    check_code(code, f"user {change.name}: {message or ErrorCode.of(code).message}")

@@ -19,12 +19,12 @@ from odradek.cli.terminal.option_types import Milliseconds
 from odradek.cli.terminal.output import document, output_option
 from odradek.cli.terminal.table import escaped, print_table
 from odradek.client.admin.election_waits import waits
+from odradek.client.admin.features import read_features
 from odradek.client.admin.origins import refusing_topics
 from odradek.client.errors import CommandError
 from odradek.client.placement.space import WARNING_PERCENT
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
-from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.replica_tags import History
 from odradek.reporting.plurals import counted
 from odradek.timer.clock import SystemClock
@@ -121,8 +121,7 @@ def describe(bootstrap_server: str) -> None:
 
 
 def _features(client: ClusterClient) -> dict[str, str]:
-    response = client.call_any(ApiVersionsRequest(client_software_name="odradek", client_software_version="1"))
-    return {each.name: f"{each.min_version_level}-{each.max_version_level}" for each in response.finalized_features}
+    return {name: f"{lowest}-{highest}" for name, (lowest, highest) in read_features(client.call_any).enabled.items()}
 
 
 def _facts(metadata: ClusterMetadata, features: dict[str, str]) -> dict[str, object]:

@@ -7,12 +7,10 @@ import click
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.terminal.output import listing, say, warn
 from odradek.cli.terminal.table import print_table
+from odradek.client.admin.features import Features, enable_feature, features_by_broker
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
 from odradek.controller.feature_levels import FEATURES, KAFKA4, lacking_message
-from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
-from odradek.network.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from odradek.timer.clock import SystemClock
 from odradek.timer.polling import wait_until
 
@@ -37,7 +35,7 @@ def command() -> None:
 def list_(bootstrap_server: str) -> None:
     """Show whether each feature is enabled, and which brokers do not support it."""
     with cluster(bootstrap_server) as client:
-        responses = _ask_brokers(client)
+        responses = features_by_broker(client)
     found = [(name, any(_enabled(responses, name)), _lacking(responses, name)) for name in FEATURES]
     rows = [(name, "yes" if is_on else "no", ",".join(map(str, lacking)) or "-") for name, is_on, lacking in found]
     listing(
@@ -61,13 +59,13 @@ def enable(feature: str, bootstrap_server: str, dry_run: bool, force: bool) -> N
     refuse to start in this cluster.
     """
     with cluster(bootstrap_server) as client:
-        responses = _ask_brokers(client)
+        responses = features_by_broker(client)
         if any(_enabled(responses, feature)):
             say(f"{feature} is already enabled.", feature=feature, enabled=True)
             return
         if lacking := _lacking(responses, feature):
             raise CommandError(lacking_message(lacking, feature))
-        _update(client, feature, validate_only=True)
+        check_code(*enable_feature(client, feature, validate_only=True))
         warn(f"{feature} {_NO_WAY_BACK}")
         if feature == KAFKA4 and len(responses) < _DEFAULT_STATE_REPLICAS:
             warn(_FEW_BROKERS)
@@ -76,9 +74,9 @@ def enable(feature: str, bootstrap_server: str, dry_run: bool, force: bool) -> N
             return
         if not force:
             _confirm(feature)
-        _update(client, feature, validate_only=False)
+        check_code(*enable_feature(client, feature))
         timeout_ms = client.request_timeout_ms
-        if not wait_until(lambda: all(_enabled(_ask_brokers(client), feature)), SystemClock(), timeout_ms):
+        if not wait_until(lambda: all(_enabled(features_by_broker(client), feature)), SystemClock(), timeout_ms):
             warn(f"some brokers have not applied {feature} yet; check their connection to ZooKeeper")
     say(f"Enabled {feature}.", feature=feature, enabled=True)
 
@@ -90,25 +88,9 @@ def _confirm(feature: str) -> None:
         raise CommandError(f"{feature} was not enabled; use --force to skip the confirmation", exit_code=130) from None
 
 
-def _ask_brokers(client: ClusterClient) -> dict[int, ApiVersionsResponse]:
-    request = ApiVersionsRequest(client_software_name="odradek", client_software_version="1")
-    return {broker: client.call_broker(broker, request) for broker in sorted(client.brokers())}
+def _enabled(responses: dict[int, Features], feature: str) -> list[bool]:
+    return [feature in each.enabled for each in responses.values()]
 
 
-def _enabled(responses: dict[int, ApiVersionsResponse], feature: str) -> list[bool]:
-    return [any(each.name == feature for each in response.finalized_features) for response in responses.values()]
-
-
-def _lacking(responses: dict[int, ApiVersionsResponse], feature: str) -> list[int]:
-    return [
-        broker
-        for broker, response in responses.items()
-        if not any(each.name == feature for each in response.supported_features)
-    ]
-
-
-def _update(client: ClusterClient, feature: str, *, validate_only: bool) -> None:
-    update = FeatureUpdateKey(feature=feature, max_version_level=1)
-    response = client.call_controller(UpdateFeaturesRequest(feature_updates=[update], validate_only=validate_only))
-    for result in (response, *response.results):
-        check_code(result.error_code, result.error_message)
+def _lacking(responses: dict[int, Features], feature: str) -> list[int]:
+    return [broker for broker, each in responses.items() if feature not in each.supported]

@@ -16,10 +16,10 @@ from enum import IntEnum
 from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.broker.config.dynamic.view import Source
 from odradek.cli.cluster.unused_logs import REMEDY, UnusedLog, unused_logs
-from odradek.cli.replicas.log_dirs import directories_of, held_back_on
 from odradek.client.admin.configs import describe_configs
 from odradek.client.admin.damage import Damaged, damage_lines, damaged, unchecked
 from odradek.client.admin.election_waits import summary, waits
+from odradek.client.admin.log_dirs import describe_log_dirs, directories_of, held_back_on
 from odradek.client.errors import CommandError
 from odradek.client.offsets import DEBUGGING_REPLICA, LATEST, ask_broker
 from odradek.client.placement.machines import Machines, ask_machines
@@ -31,7 +31,6 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.protocol.replica_tags import MARK, History, Lack, OutsideReplica
 from odradek.network.socket_wrappers import ConnectionFailed
@@ -281,8 +280,7 @@ def look(client: ClusterClient) -> Picture:
             picture.outside += [(broker, each) for each in held_back.outside]
             if picture.under_replicated:
                 picture.held_back |= {TopicPartition(it.topic, it.partition): it.absent for it in held_back.partitions}
-            asked = DescribeLogDirsRequest(topics=[], include_tiers=True, include_damage=True)
-            tiers = client.call_broker(broker, asked, _TIMEOUT_MS)
+            tiers = describe_log_dirs(client, broker, [], _TIMEOUT_MS, include_tiers=True, include_damage=True)
             answers[broker] = tiers
             if tiers.remote_problem:
                 picture.tiering[broker] = tiers.remote_problem
@@ -460,7 +458,7 @@ def _min_isr(client: ClusterClient, topics: list[str]) -> dict[str, int]:
 
 def _disks(client: ClusterClient, broker: int) -> list[Disk]:
     found = []
-    results = directories_of(client, broker, {})
+    results = directories_of(client, broker, [])
     if any(each.resumes_at_bytes for each in results):
         results = directories_of(client, broker)
     for result in results:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
-from odradek.cli.replicas.log_dirs import directories_of
+from odradek.client.admin.log_dirs import directories_of, replicas_in
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata
@@ -37,14 +37,9 @@ def unused_logs(
 
     They are of leaderless partitions that are not assigned to it, or of those whose last in-sync copy is `missing`.
     """
-    topics: dict[str, list[int]] = {}
-    for tp, each in partitions.items():
-        if tp in missing or (each.leader < 0 and broker not in each.replicas):
-            topics.setdefault(tp.topic, []).append(tp.partition)
-    sizes = {
-        UnusedLog(TopicPartition(topic.name, each.partition_index), broker, result.log_dir): each.partition_size
-        for result in (directories_of(client, broker, topics) if topics else ())
-        for topic in result.topics
-        for each in topic.partitions
-    }
+    asked = [
+        tp for tp, each in partitions.items() if tp in missing or (each.leader < 0 and broker not in each.replicas)
+    ]
+    found = replicas_in(directories_of(client, broker, asked) if asked else ())
+    sizes = {UnusedLog(each.partition, broker, each.directory): each.size for each in found}
     return [log for log, size in sizes.items() if size or broker not in partitions[log.partition].replicas]

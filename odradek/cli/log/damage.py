@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from functools import partial
 
 import click
 from rich.filesize import decimal
@@ -12,26 +13,25 @@ from rich.filesize import decimal
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.connection.lost_responses import is_outcome_unknown
 from odradek.cli.connection.presence import no_topics
-from odradek.cli.replicas.log_dirs import TIMEOUT_MS, chosen_brokers, held_back_on
+from odradek.cli.replicas.log_dirs import chosen_brokers
 from odradek.cli.replicas.reassignment_files import names
 from odradek.cli.replicas.reassignments import current_replicas
 from odradek.cli.terminal.option_types import Milliseconds
 from odradek.cli.terminal.output import note, rows, say, warn
 from odradek.client.admin.damage import damaged, unchecked
+from odradek.client.admin.log_dirs import TIMEOUT_MS, describe_log_dirs, held_back_on
+from odradek.client.admin.records import give_up_records
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.delete_records import DeleteRecordsRequest
 from odradek.network.protocol.messages.describe_log_dirs import (
-    DescribableLogDirTopic,
-    DescribeLogDirsRequest,
     DescribeLogDirsResponse,
     SetAsideFile,
 )
-from odradek.network.protocol.replica_tags import GivenUp, GiveUp, MissingCopy, carried, tags_of
+from odradek.network.protocol.replica_tags import GivenUp, GiveUp, MissingCopy
 from odradek.reporting.plurals import counted
 from odradek.timer.polling import wait_until
 
@@ -57,11 +57,9 @@ def scrub(bootstrap_server: str, broker_list: str | None, topics: tuple[str, ...
         metadata = client.metadata(list(topics) or None)
         if missing := [name for name in topics if name not in metadata.topics or metadata.topics[name].error]:
             raise CommandError(no_topics(missing))
-        named = [
-            DescribableLogDirTopic(topic=name, partitions=list(metadata.topics[name].partitions)) for name in topics
-        ]
-        start = DescribeLogDirsRequest(topics=named or None, include_damage=True, start_scrub=True)
-        answers = {broker: _ask_of_scrub(client, broker, start) for broker in chosen_brokers(client, broker_list)}
+        named = [TopicPartition(name, number) for name in topics for number in metadata.topics[name].partitions]
+        brokers = chosen_brokers(client, broker_list)
+        answers = {broker: _ask_of_scrub(client, broker, named or None, starts=True) for broker in brokers}
         skipped = [
             f"broker {broker} is Apache Kafka or an earlier release, which has no scrub"
             for broker, answer in answers.items()
@@ -83,7 +81,7 @@ def scrub(bootstrap_server: str, broker_list: str | None, topics: tuple[str, ...
 
         def has_finished() -> bool:
             for broker in [broker for broker, answer in answers.items() if answer.scrub_pending]:
-                answers[broker] = _ask_of_scrub(client, broker, DescribeLogDirsRequest(topics=[], include_damage=True))
+                answers[broker] = _ask_of_scrub(client, broker, [], starts=False)
             return not any(answer.scrub_pending for answer in answers.values())
 
         wait_until(has_finished, client.clock, wait_ms, _LOOK_MS)
@@ -104,8 +102,10 @@ def scrub(bootstrap_server: str, broker_list: str | None, topics: tuple[str, ...
     note("The scrub has finished, and no damage is left.")
 
 
-def _ask_of_scrub(client: ClusterClient, broker: int, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse:
-    response: DescribeLogDirsResponse = client.call_broker(broker, request, TIMEOUT_MS)
+def _ask_of_scrub(
+    client: ClusterClient, broker: int, partitions: list[TopicPartition] | None, *, starts: bool
+) -> DescribeLogDirsResponse:
+    response = describe_log_dirs(client, broker, partitions, TIMEOUT_MS, include_damage=True, start_scrub=starts)
     check_code(response.error_code, None, f"scrub on broker {broker}")
     return response
 
@@ -165,9 +165,8 @@ def _missing_copies(client: ClusterClient, brokers: Iterable[int], asked: GiveUp
 
 
 def _give_up_missing(client: ClusterClient, by_broker: _Missing, asked: GiveUp) -> None:
-    request = DeleteRecordsRequest(unknown_tags=tags_of(asked))
     for broker, found in by_broker.items():
-        outcome = carried(client.call_broker(broker, request, _ELECTION_MS), GivenUp) or GivenUp()
+        outcome = give_up_records(partial(client.call_broker, broker, timeout_ms=_ELECTION_MS), asked) or GivenUp()
         check_code(outcome.error_code, None, f"the partitions of broker {broker}")
         say(f"Gave up the missing records of {names(found)}.", broker=broker, given_up=list(map(str, sorted(found))))
     given_up = {tp: each for found in by_broker.values() for tp, each in found.items()}
@@ -187,8 +186,7 @@ def _give_up_missing(client: ClusterClient, by_broker: _Missing, asked: GiveUp) 
 
 
 def _give_up_damage(client: ClusterClient, tp: TopicPartition, asked: GiveUp) -> None:
-    request = DeleteRecordsRequest(unknown_tags=tags_of(asked))
-    outcome = carried(client.call_leader(*tp, request, _GIVE_UP_MS), GivenUp)
+    outcome = give_up_records(partial(client.call_leader, *tp, timeout_ms=_GIVE_UP_MS), asked)
     if outcome is None:
         raise CommandError(f"the leader of {tp} is Apache Kafka or an earlier release, which cannot give offsets up")
     if outcome.offsets:
@@ -241,7 +239,6 @@ def set_aside(bootstrap_server: str, broker_list: str | None, topics: tuple[str,
 
 
 def _ask_of_files(client: ClusterClient, broker: int, unwanted: Sequence[SetAsideFile] = ()) -> DescribeLogDirsResponse:
-    request = DescribeLogDirsRequest(topics=[], include_damage=True, remove_set_aside=list(unwanted))
-    response: DescribeLogDirsResponse = client.call_broker(broker, request, TIMEOUT_MS)
+    response = describe_log_dirs(client, broker, [], TIMEOUT_MS, include_damage=True, remove_set_aside=list(unwanted))
     check_code(response.error_code, None, f"the log directories of broker {broker}")
     return response

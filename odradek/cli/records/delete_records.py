@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import partial
 
 import click
 
@@ -10,21 +11,16 @@ from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.replicas.reassignment_files import read_offsets
 from odradek.cli.replicas.reassignments import current_replicas
 from odradek.cli.terminal.output import note, rows
+from odradek.client.admin.records import TO_THE_END, delete_records
 from odradek.client.cures import describe, out_of_range
 from odradek.client.errors import CommandError
 from odradek.client.groups.offsets import list_offsets
 from odradek.client.offsets import EARLIEST, LATEST
-from odradek.log.topic_partition import TopicPartition, by_topic
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.delete_records import (
-    DeleteRecordsPartition,
-    DeleteRecordsRequest,
-    DeleteRecordsTopic,
-)
 
 TIMEOUT_MS = 30_000
-TO_THE_END = -1
 
 
 @click.command("delete-records")
@@ -87,12 +83,8 @@ def _show(client: ClusterClient, wanted: dict[TopicPartition, int]) -> None:
 
 def delete_before(client: ClusterClient, tp: TopicPartition, offset: int) -> tuple[TopicPartition, int, str | None]:
     """The partition, its first offset afterwards, and what went wrong."""
-    partition = DeleteRecordsPartition(partition_index=tp.partition, offset=offset)
-    request = DeleteRecordsRequest(
-        topics=[DeleteRecordsTopic(name=name, partitions=[partition]) for name in by_topic([tp])], timeout_ms=TIMEOUT_MS
-    )
-    (topic,) = client.call_leader(tp.topic, tp.partition, request, TIMEOUT_MS + 5_000).topics
-    (result,) = topic.partitions
+    call = partial(client.call_leader, *tp, timeout_ms=TIMEOUT_MS + 5_000)
+    result = delete_records(call, {tp: offset}, TIMEOUT_MS)[tp]
     error = describe(result.error_code, None) if result.error_code else None
     if result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
         error = _valid_range(client, tp, offset) or error

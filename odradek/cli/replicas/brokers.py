@@ -10,20 +10,18 @@ from odradek.cli.replicas.mover import AT_ONCE, Mover
 from odradek.cli.replicas.planning import require_holders, sized, takers
 from odradek.cli.replicas.reassign import ignore_space_option, throttle_option, warn_of_space
 from odradek.cli.replicas.reassignment_files import names, to_json
-from odradek.cli.replicas.sizes import Sizes, all_sizes
+from odradek.cli.replicas.sizes import all_sizes
 from odradek.cli.terminal.output import is_for_people, rows, say, warn
+from odradek.client.admin.log_dirs import Sizes
+from odradek.client.admin.replicas import elect_leaders, end_widening
 from odradek.client.errors import CommandError
 from odradek.client.placement.balance import Plan, PlanError, drain_plan, make_plan
 from odradek.client.placement.fitted_plan import targets_of
 from odradek.client.placement.machines import ask_machines, machine_of, named
 from odradek.client.placement.replicas import Placements, Replicas
 from odradek.client.placement.replicas import placements as read_placements
-from odradek.client.refusals import check_code
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
-from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest
-from odradek.network.protocol.replica_tags import MARK
 from odradek.reporting.plurals import counted
 
 # Topics may be created on a broker while it is drained, so it is looked at again; not without end.
@@ -114,8 +112,7 @@ def _rebalance(bootstrap_server: str, throttle: int | None, at_once: int, dry_ru
             # A skipped partition may also have had a replica to move off a full disk.
             mover.carry_out(targets_of(_balance(client, read_placements(client, ended=mover.moved), minds_room=True)))
         mover.clear_throttles()
-        election = ElectLeadersRequest(topic_partitions=None)
-        check_code(client.call_controller(election, election.timeout_ms + 10_000).error_code, None)
+        elect_leaders(client)
     if skipped:
         raise CommandError(mover.refusal(skipped))
     text = f"Reassigned {counted(len(plan.changed), 'partition')}, and copied {decimal(plan.bytes_moved)}."
@@ -164,7 +161,7 @@ def decommission(
         subject = named(drained)
         mover = Mover(client, subject, at_once, throttle, ignores_space=ignore_space)
         if not dry_run:  # or the controller could widen a new topic onto these brokers
-            client.call_controller(AlterPartitionReassignmentsRequest(unknown_tags=MARK))
+            end_widening(client)
         for attempt in range(_ROUNDS):
             metadata, running, after = found = read_placements(client, ended=ended)
             ended = {tp: each.target for tp, each in running.items()}

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from odradek.cli.replicas.reassignment_files import ANY_DIRECTORY, Reassignment
+from odradek.client.admin.log_dirs import describe_log_dirs, replicas_in
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition, by_topic
@@ -18,7 +19,6 @@ from odradek.network.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDirsRequest,
     AlterReplicaLogDirTopic,
 )
-from odradek.network.protocol.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
 
 
 class Replica(NamedTuple):
@@ -56,17 +56,13 @@ def places(client: ClusterClient, replicas: Iterable[Replica]) -> dict[Replica, 
     """Where these replicas are. One whose broker does not run is nowhere."""
     found = dict.fromkeys(replicas, Place())
     for broker in sorted({replica.broker for replica in found} & client.brokers().keys()):
-        topics = by_topic(replica.tp for replica in found if replica.broker == broker)
-        asked = [DescribableLogDirTopic(topic=name, partitions=numbers) for name, numbers in topics.items()]
-        for result in client.call_broker(broker, DescribeLogDirsRequest(topics=asked)).results:
-            for topic in result.topics:
-                for each in topic.partitions:
-                    replica = Replica(TopicPartition(topic.name, each.partition_index), broker)
-                    known = found.get(replica, Place())
-                    if each.is_future_key:
-                        found[replica] = Place(known.current, result.log_dir)
-                    else:
-                        found[replica] = Place(result.log_dir, known.future)
+        asked = [replica.tp for replica in found if replica.broker == broker]
+        for each in replicas_in(describe_log_dirs(client, broker, asked).results):
+            replica = Replica(each.partition, broker)
+            known = found.get(replica, Place())
+            found[replica] = (
+                Place(known.current, each.directory) if each.is_future else Place(each.directory, known.future)
+            )
     return found
 
 

@@ -9,14 +9,11 @@ from odradek.cli.connection.lost_responses import is_outcome_unknown
 from odradek.cli.replicas.reassignment_files import names, read_partitions
 from odradek.cli.terminal.option_types import MAX_TIMEOUT_MS, Milliseconds
 from odradek.cli.terminal.output import say
+from odradek.client.admin.replicas import ELECTIONS, elect_leaders
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
-from odradek.client.refusals import check_code
-from odradek.log.topic_partition import TopicPartition, by_topic
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
-
-_TYPES = {"preferred": 0, "unclean": 1}
 
 
 @click.command("elect-leaders")
@@ -24,7 +21,7 @@ _TYPES = {"preferred": 0, "unclean": 1}
 @click.option(
     "--type",
     "kind",
-    type=click.Choice(list(_TYPES)),
+    type=click.Choice(list(ELECTIONS)),
     default="preferred",
     show_default=True,
     help="The kind of election.",
@@ -67,18 +64,15 @@ def command(
         if topic is not None:
             numbers = client.topic(topic).partitions if partition is None else [partition]
             wanted = [TopicPartition(topic, number) for number in numbers]
-        response = client.call_controller(_request(kind, wanted, timeout_ms), timeout_ms + 10_000)
-    check_code(response.error_code, None)
+        results = elect_leaders(client, wanted, kind, timeout_ms)
     elected, unneeded, failed = [], [], []
-    for result in response.replica_election_results:
-        for each in result.partition_result:
-            tp = TopicPartition(result.topic, each.partition_id)
-            if each.error_code == ErrorCode.ELECTION_NOT_NEEDED:
-                unneeded.append(tp)
-            elif each.error_code:
-                failed.append(f"{tp}: {describe(each.error_code, each.error_message)}")
-            else:
-                elected.append(tp)
+    for tp, (code, message) in results.items():
+        if code == ErrorCode.ELECTION_NOT_NEEDED:
+            unneeded.append(tp)
+        elif code:
+            failed.append(f"{tp}: {describe(code, message)}")
+        else:
+            elected.append(tp)
     if elected:
         say(f"Elected {kind} leaders of {names(elected)}.", type=kind, elected=list(map(str, elected)))
     nothing = "No further election was needed" if is_outcome_unknown() else "No election was needed"
@@ -88,10 +82,3 @@ def command(
         say(f"{nothing}.", type=kind, elected=[])
     if failed:
         raise CommandError("; ".join(sorted(failed)))
-
-
-def _request(kind: str, wanted: list[TopicPartition] | None, timeout_ms: int) -> ElectLeadersRequest:
-    topics = None
-    if wanted is not None:
-        topics = [TopicPartitions(topic=name, partitions=numbers) for name, numbers in by_topic(wanted).items()]
-    return ElectLeadersRequest(election_type=_TYPES[kind], topic_partitions=topics, timeout_ms=timeout_ms)

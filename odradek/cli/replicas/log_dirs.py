@@ -11,20 +11,16 @@ from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.connection.presence import no_brokers, no_topics
 from odradek.cli.terminal.output import listing
 from odradek.cli.terminal.table import print_table
+from odradek.client.admin.log_dirs import directories_of, replicas_in
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
-from odradek.client.refusals import check_code
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import (
-    DescribableLogDirTopic,
-    DescribeLogDirsRequest,
     DescribeLogDirsResult,
 )
-from odradek.network.protocol.replica_tags import MARK, HeldBack, carried
 from odradek.network.socket_wrappers import ConnectionFailed
-
-TIMEOUT_MS = 10_000
 
 
 @click.command("log-dirs")
@@ -40,11 +36,12 @@ def command(bootstrap_server: str, broker_list: str | None, topic_list: str | No
     """
     with cluster(bootstrap_server) as client:
         wanted = chosen_brokers(client, broker_list)
-        topics = None
+        partitions = None
         problems = []
         if topic_list is not None:
             found = client.metadata([name.strip() for name in topic_list.split(",")]).topics
-            topics = {name: list(topic.partitions) for name, topic in found.items() if not topic.error}
+            topics = {name: topic for name, topic in found.items() if not topic.error}
+            partitions = [TopicPartition(name, n) for name, topic in topics.items() for n in topic.partitions]
             if len(topics) < len(found):
                 problems.append(no_topics(found.keys() - topics.keys()))
             if not topics:
@@ -52,7 +49,7 @@ def command(bootstrap_server: str, broker_list: str | None, topic_list: str | No
         facts: list[dict[str, object]] = []
         for broker in wanted:
             try:
-                facts += [_facts(broker, result) for result in directories_of(client, broker, topics)]
+                facts += [_facts(broker, result) for result in directories_of(client, broker, partitions)]
             except ConnectionFailed as error:
                 problems.append(f"broker {broker} does not respond: {error}")
     listing(facts, lambda: _print_replicas(facts) if replicas else _print_directories(facts))
@@ -60,29 +57,6 @@ def command(bootstrap_server: str, broker_list: str | None, topic_list: str | No
         problems.append(f"log directories {state}: {', '.join(names)}")
     if problems:
         raise CommandError("; ".join(problems))
-
-
-def directories_of(
-    client: ClusterClient, broker: int, topics: dict[str, list[int]] | None = None
-) -> list[DescribeLogDirsResult]:
-    """The log directories of one broker, with all replicas or those of these topics. Raises CommandError, and
-    ConnectionFailed for a broker that does not answer."""
-    asked = None
-    if topics is not None:
-        asked = [DescribableLogDirTopic(topic=name, partitions=each) for name, each in topics.items()]
-    response = client.call_broker(broker, DescribeLogDirsRequest(topics=asked, include_file_systems=True), TIMEOUT_MS)
-    check_code(response.error_code, None, f"log directories of broker {broker}")
-    return sorted(response.results, key=lambda result: result.log_dir)
-
-
-def held_back_on(client: ClusterClient, broker: int, timeout_ms: int = TIMEOUT_MS) -> HeldBack:
-    """Ask a broker what it knows about replicas outside the ISR, such as the compactions that they hold back.
-
-    The result is empty for Apache Kafka. Raises like `directories_of`.
-    """
-    response = client.call_broker(broker, DescribeLogDirsRequest(topics=[], unknown_tags=MARK), timeout_ms)
-    check_code(response.error_code, None, f"log directories of broker {broker}")
-    return carried(response, HeldBack) or HeldBack()
 
 
 def chosen_brokers(client: ClusterClient, text: str | None) -> list[int]:
@@ -100,14 +74,8 @@ def chosen_brokers(client: ClusterClient, text: str | None) -> list[int]:
 
 def _facts(broker: int, result: DescribeLogDirsResult) -> dict[str, object]:
     partitions = [
-        {
-            "partition": f"{topic.name}-{each.partition_index}",
-            "size": each.partition_size,
-            "offset_lag": each.offset_lag,
-            "is_future": each.is_future_key,
-        }
-        for topic in sorted(result.topics, key=lambda topic: topic.name)
-        for each in sorted(topic.partitions, key=lambda each: each.partition_index)
+        {"partition": str(it.partition), "size": it.size, "offset_lag": it.offset_lag, "is_future": it.is_future}
+        for it in sorted(replicas_in([result]), key=lambda it: it.partition)
     ]
     return {
         "broker": broker,

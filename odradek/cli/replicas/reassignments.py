@@ -5,19 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from odradek.cli.replicas.reassignment_files import names
-from odradek.cli.replicas.sizes import Sizes, sizes_on
+from odradek.cli.replicas.sizes import sizes_on
+from odradek.client.admin.log_dirs import Sizes
+from odradek.client.admin.replicas import reassign
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.placement.replicas import SETTLE_MS, TIMEOUT_MS, Replicas, ongoing, replicas_of
-from odradek.client.refusals import check_code
-from odradek.log.topic_partition import TopicPartition, by_topic
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
-from odradek.network.protocol.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
-    ReassignablePartition,
-    ReassignableTopic,
-)
 from odradek.network.socket_wrappers import ConnectionFailed
 from odradek.reporting.plurals import counted
 from odradek.timer.clock import Clock
@@ -53,30 +49,9 @@ def settled_replicas(client: ClusterClient, ended: Mapping[TopicPartition, Seque
 def submit(client: ClusterClient, targets: Mapping[TopicPartition, Sequence[int] | None]) -> None:
     """Start reassignments, or cancel those whose target is None. Raises CommandError with what was refused; the
     others go on nevertheless."""
-    request = AlterPartitionReassignmentsRequest(
-        timeout_ms=TIMEOUT_MS,
-        topics=[
-            ReassignableTopic(
-                name=name,
-                partitions=[_partition(number, targets[TopicPartition(name, number)]) for number in numbers],
-            )
-            for name, numbers in by_topic(targets).items()
-        ],
-    )
-    response = client.call_controller(request, TIMEOUT_MS + 10_000)
-    check_code(response.error_code, response.error_message)
-    failed = [
-        f"{topic.name}-{each.partition_index}: {describe(each.error_code, each.error_message)}"
-        for topic in response.responses
-        for each in topic.partitions
-        if each.error_code
-    ]
-    if failed:
+    results = reassign(client, targets, TIMEOUT_MS)
+    if failed := [f"{tp}: {describe(code, message)}" for tp, (code, message) in results.items() if code]:
         raise CommandError("refused: " + "; ".join(failed))
-
-
-def _partition(number: int, target: Sequence[int] | None) -> ReassignablePartition:
-    return ReassignablePartition(partition_index=number, replicas=None if target is None else list(target))
 
 
 class Watch:

@@ -1,1 +1,1 @@
-"""Administrative calls: topics, configs, users, permissions, open transactions, and the state of partitions."""
+"""The administrative requests, each built in one place for the commands, the console, test clusters and Spark."""

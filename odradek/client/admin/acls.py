@@ -6,15 +6,15 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
+from odradek.client.admin.features import Features, features_by_broker
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.message import Request
-from odradek.network.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
-from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
+from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest, DescribeAclsResource
 from odradek.network.subnets import FEATURE, is_subnet, subnet_refusal
-from odradek.network.version import SOFTWARE_NAME, VERSION
 
 LITERAL, PREFIXED, ALLOW, DENY = "literal", "prefixed", "allow", "deny"
 CLUSTER_NAME = "kafka-cluster"
@@ -103,31 +103,45 @@ def acl_filter(
     )
 
 
-def list_acls(call: Callable[[Request], Any], wanted: DeleteAclsFilter | None = None) -> set[AclRule]:
-    """The ACLs that match the filter, or all, according to the broker that `call` reaches. Raises ApiError."""
+def describe_acls(call: Callable[[Request], Any], wanted: DeleteAclsFilter | None = None) -> list[DescribeAclsResource]:
+    """The ACLs of `list_acls` by resource and in the protocol's codes, even unknown ones."""
     wanted = wanted or acl_filter()
     response = call(DescribeAclsRequest(**{field.name: getattr(wanted, field.name) for field in wanted.FIELDS}))
     if response.error_code:
         raise ApiError(ErrorCode.of(response.error_code), response.error_message)
+    return list(response.resources)
+
+
+def list_acls(call: Callable[[Request], Any], wanted: DeleteAclsFilter | None = None) -> set[AclRule]:
+    """The ACLs that match the filter, or all, according to the broker that `call` reaches. Raises ApiError."""
     return {
         AclRule.of(each.resource_type, each.resource_name, each.pattern_type, entry)
-        for each in response.resources
+        for each in describe_acls(call, wanted)
         for entry in each.acls
     }
 
 
+def has_authorizer(client: ClusterClient) -> bool:
+    """Whether the brokers manage ACLs, even if the user may not list them. Raises OSError."""
+    try:
+        describe_acls(client.call_any, acl_filter(resource="cluster"))
+    except ApiError as error:
+        return error.code is not ErrorCode.SECURITY_DISABLED
+    except UnsupportedVersion:
+        return False
+    return True
+
+
 def subnet_refusals(client: ClusterClient, rules: Sequence[AclRule]) -> list[ApiError | None]:
     """Why each ACL's subnet is malformed or would be ignored. Earlier brokers accept such an ACL without a word."""
-    brokers = sorted(client.brokers()) if any(is_subnet(each.host) for each in rules) else []
-    request = ApiVersionsRequest(client_software_name=SOFTWARE_NAME, client_software_version=VERSION)
-    lacking = [broker for broker in brokers if not _matches_subnets(client.call_broker(broker, request))]
+    brokers = features_by_broker(client) if any(is_subnet(each.host) for each in rules) else {}
+    lacking = [broker for broker, features in brokers.items() if not _matches_subnets(features)]
     return [subnet_refusal(each.host, lacking) if is_subnet(each.host) else None for each in rules]
 
 
-def _matches_subnets(versions: ApiVersionsResponse) -> bool:
-    levels = {each.name: each.max_version_level for each in versions.finalized_features}
-    is_kafka_4_4 = levels.get("metadata.version", 0) >= _METADATA_VERSION_WITH_SUBNETS
-    return is_kafka_4_4 or any(each.name == FEATURE for each in versions.supported_features)
+def _matches_subnets(features: Features) -> bool:
+    _, level = features.enabled.get("metadata.version", (0, 0))
+    return level >= _METADATA_VERSION_WITH_SUBNETS or FEATURE in features.supported
 
 
 def create_acls(client: ClusterClient, rules: Sequence[AclRule]) -> list[tuple[int, str | None]]:

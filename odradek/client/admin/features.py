@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
+from odradek.network.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from odradek.network.version import SOFTWARE_NAME, VERSION
 
 
@@ -31,3 +32,11 @@ def read_features(call: Callable[[Request], Any]) -> Features:
 def features_by_broker(client: ClusterClient) -> dict[int, Features]:
     """The features according to each live broker, in the order of their ids."""
     return {broker: read_features(partial(client.call_broker, broker)) for broker in sorted(client.brokers())}
+
+
+def enable_feature(client: ClusterClient, feature: str, *, validate_only: bool = False) -> tuple[int, str | None]:
+    """Enable a feature for good, and return the error code and message."""
+    update = FeatureUpdateKey(feature=feature, max_version_level=1)
+    response = client.call_controller(UpdateFeaturesRequest(feature_updates=[update], validate_only=validate_only))
+    failed = next((each for each in response.results if each.error_code and not response.error_code), response)
+    return failed.error_code, failed.error_message

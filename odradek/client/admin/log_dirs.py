@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
+from odradek.client.refusals import check_code
 from odradek.log.topic_partition import TopicPartition, by_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.messages.describe_log_dirs import (
@@ -13,6 +14,9 @@ from odradek.network.protocol.messages.describe_log_dirs import (
     DescribeLogDirsResponse,
     DescribeLogDirsResult,
 )
+from odradek.network.protocol.replica_tags import MARK, HeldBack, carried
+
+TIMEOUT_MS = 10_000
 
 Sizes = dict[TopicPartition, int]
 
@@ -72,3 +76,22 @@ def largest_replicas(of_brokers: Iterable[Mapping[TopicPartition, int]]) -> Size
         for partition, size in sizes.items():
             largest[partition] = max(size, largest.get(partition, 0))
     return largest
+
+
+def directories_of(
+    client: ClusterClient, broker: int, partitions: Iterable[TopicPartition] | None = None
+) -> list[DescribeLogDirsResult]:
+    """A broker's directories with their file systems, in order. Raises CommandError if it refuses, and OSError."""
+    response = describe_log_dirs(client, broker, partitions, TIMEOUT_MS, include_file_systems=True)
+    check_code(response.error_code, None, f"log directories of broker {broker}")
+    return sorted(response.results, key=lambda result: result.log_dir)
+
+
+def held_back_on(client: ClusterClient, broker: int, timeout_ms: int = TIMEOUT_MS) -> HeldBack:
+    """Ask a broker what it knows about replicas outside the ISR, such as the compactions that they hold back.
+
+    The result is empty for Apache Kafka. Raises like `directories_of`.
+    """
+    response = describe_log_dirs(client, broker, [], timeout_ms, unknown_tags=MARK)
+    check_code(response.error_code, None, f"log directories of broker {broker}")
+    return carried(response, HeldBack) or HeldBack()

@@ -1,21 +1,24 @@
-"""Finds the transactions that a coordinator has open, and tells a reader that one is in its way."""
+"""Lists and describes transactions, and tells a reader that one is in its way."""
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Mapping
-from typing import TypeVar
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any, TypeVar
 
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.describe_producers import (
     DescribeProducersRequest,
     PartitionResponse,
     TopicRequest,
 )
-from odradek.network.protocol.messages.list_transactions import ListTransactionsRequest
+from odradek.network.protocol.messages.describe_transactions import DescribeTransactionsRequest, TransactionState
+from odradek.network.protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
 from odradek.reporting.plurals import first_few
 
 ONGOING = "Ongoing"
@@ -28,9 +31,27 @@ _NAMED_HOLDERS = 100
 _Partition = TypeVar("_Partition", bound=tuple[str, int])
 
 
+def list_transactions(
+    client: ClusterClient, broker_id: int, timeout_ms: int | None = None, **filters: Any
+) -> ListTransactionsResponse:
+    """A coordinator's transactional ids that pass the request's `filters`. The response keeps its error code."""
+    response: ListTransactionsResponse = client.call_broker(broker_id, ListTransactionsRequest(**filters), timeout_ms)
+    return response
+
+
+def describe_transactions(call: Callable[[Request], Any], names: list[str]) -> list[TransactionState]:
+    """The states of these transactional ids, each with its error code. `call` must reach their coordinator."""
+    return list(call(DescribeTransactionsRequest(transactional_ids=names)).transaction_states)
+
+
+def describe_transaction(client: ClusterClient, name: str) -> TransactionState:
+    """The state of one transactional id, with its error code."""
+    return describe_transactions(partial(client.call_coordinator, name, TRANSACTION_COORDINATOR), [name])[0]
+
+
 def open_transactions(client: ClusterClient, broker_id: int, prefix: str, timeout_ms: int | None = None) -> list[str]:
     """The sorted transactional ids with this prefix that the client may describe. Raises ApiError and OSError."""
-    response = client.call_broker(broker_id, ListTransactionsRequest(state_filters=[ONGOING]), timeout_ms)
+    response = list_transactions(client, broker_id, timeout_ms, state_filters=[ONGOING])
     if response.error_code:
         raise ApiError(ErrorCode.of(response.error_code), f"broker {broker_id} cannot list its transactions")
     names = (each.transactional_id for each in response.transaction_states)
@@ -54,9 +75,9 @@ def name_holders(client: ClusterClient, stable_offsets: Mapping[TopicPartition, 
             for each in describe_producers(client, partition).active_producers:
                 if each.current_txn_start_offset == offset:
                     producers[partition] = each.producer_id
-        request = ListTransactionsRequest(producer_id_filters=sorted(set(producers.values())))
+        wanted = sorted(set(producers.values()))
         for broker_id in client.brokers() if producers else ():
-            states = client.call_broker(broker_id, request).transaction_states
+            states = list_transactions(client, broker_id, producer_id_filters=wanted).transaction_states
             names |= {each.producer_id: each.transactional_id for each in states}
     held: dict[str, dict[TopicPartition, int]] = {}
     for partition, offset in stable_offsets.items():

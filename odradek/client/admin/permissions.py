@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from odradek.network.protocol.messages.describe_cluster import DescribeClusterRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 
 if TYPE_CHECKING:
@@ -13,6 +14,12 @@ if TYPE_CHECKING:
 READ, ALTER, DESCRIBE = 3, 7, 8
 TOPICS_PER_REQUEST = 1000
 _METADATA_VERSION = 10  # the last that reports the operations on the cluster
+
+
+def may_on_cluster(client: ClusterClient, operation: int) -> bool:
+    """Whether the user is allowed an operation on the cluster. It needs Describe as well."""
+    response = client.call_any(DescribeClusterRequest(include_cluster_authorized_operations=True))
+    return bool(response.cluster_authorized_operations >> operation & 1)  # if withheld, only the sign bit is set
 
 
 def authorized_operations(

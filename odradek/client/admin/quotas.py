@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages import alter_client_quotas as alter
-from odradek.network.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
+from odradek.network.protocol.messages.describe_client_quotas import (
+    ComponentData,
+    DescribeClientQuotasRequest,
+    EntryData,
+)
 
 DEFAULT_ENTITY = "<default>"
 """In place of a name: whoever has no quota of their own."""
@@ -38,12 +42,17 @@ class QuotaEntity(NamedTuple):
         return {kind: name for kind, name in zip(ENTITY_TYPES, self, strict=True) if name is not None}
 
 
-def list_quotas(call: Callable[[Request], Any]) -> dict[QuotaEntity, dict[str, float]]:
-    """All quotas, according to the broker that `call` reaches. Raises ApiError."""
-    response = call(DescribeClientQuotasRequest(components=[]))
+def describe_quotas(call: Callable[[Request], Any], components: Sequence[ComponentData] = ()) -> list[EntryData]:
+    """The quotas of the entities that have exactly these components, or of all. Raises ApiError."""
+    response = call(DescribeClientQuotasRequest(components=list(components), strict=bool(components)))
     if response.error_code:
         raise ApiError(ErrorCode.of(response.error_code), response.error_message)
-    return {QuotaEntity.of(each.entity): {it.key: it.value for it in each.values} for each in response.entries or ()}
+    return list(response.entries or ())
+
+
+def list_quotas(call: Callable[[Request], Any]) -> dict[QuotaEntity, dict[str, float]]:
+    """All quotas, according to the broker that `call` reaches. Raises ApiError."""
+    return {QuotaEntity.of(each.entity): {it.key: it.value for it in each.values} for each in describe_quotas(call)}
 
 
 def alter_quotas(
@@ -51,18 +60,31 @@ def alter_quotas(
 ) -> list[tuple[int, str | None]]:
     """Set quotas, and delete those without a value. Returns the error code and message of each entity, in order."""
     entries = [
-        alter.EntryDataRequest(
-            entity=[
-                alter.EntityData(entity_type=kind, entity_name=None if name == DEFAULT_ENTITY else name)
-                for kind, name in entity.parts.items()
-            ],
-            ops=[alter.OpData(key=key, value=value or 0.0, remove=value is None) for key, value in values.items()],
-        )
+        ([(kind, None if name == DEFAULT_ENTITY else name) for kind, name in entity.parts.items()], values)
         for entity, values in changes.items()
     ]
-    response = client.call_controller(alter.AlterClientQuotasRequest(entries=entries, validate_only=validate_only))
-    results = {QuotaEntity.of(each.entity): (each.error_code, each.error_message) for each in response.entries}
+    found = alter_quota_entries(client, entries, validate_only=validate_only)
+    results = {QuotaEntity.of(each.entity): (each.error_code, each.error_message) for each in found}
     return [results[entity] for entity in changes]
+
+
+def alter_quota_entries(
+    client: ClusterClient,
+    changes: Iterable[tuple[Iterable[tuple[str, str | None]], Mapping[str, float | None]]],
+    *,
+    validate_only: bool,
+) -> list[Any]:
+    """Do as `alter_quotas` for entities as pairs of type and name, with None for the default. Returns the results."""
+    entries = [
+        alter.EntryDataRequest(
+            entity=[alter.EntityData(entity_type=kind, entity_name=name) for kind, name in parts],
+            ops=[alter.OpData(key=key, value=value or 0.0, remove=value is None) for key, value in values.items()],
+        )
+        for parts, values in changes
+    ]
+    return list(
+        client.call_controller(alter.AlterClientQuotasRequest(entries=entries, validate_only=validate_only)).entries
+    )
 
 
 def quota_text(value: float) -> str:

@@ -1,4 +1,4 @@
-"""Deletes the records at the start of partitions."""
+"""Deletes the records at the start of partitions, and gives up those that are damaged or missing."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsRequest,
     DeleteRecordsTopic,
 )
+from odradek.network.protocol.replica_tags import GivenUp, GiveUp, carried, tags_of
 
 TO_THE_END = -1
 """In place of an offset: the high watermark."""
@@ -34,3 +35,8 @@ def delete_records(
     ]
     response = call(DeleteRecordsRequest(topics=topics, timeout_ms=timeout_ms))
     return {TopicPartition(it.name, each.partition_index): each for it in response.topics for each in it.partitions}
+
+
+def give_up_records(call: Callable[[Request], Any], asked: GiveUp) -> GivenUp | None:
+    """Have a broker give up damaged or missing records. Returns None if it is Kafka or too old for that."""
+    return carried(call(DeleteRecordsRequest(unknown_tags=tags_of(asked))), GivenUp)

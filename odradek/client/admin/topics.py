@@ -108,7 +108,12 @@ def add_partitions(client: ClusterClient, name: str, count: int, timeout_ms: int
 
 
 def grow_topics(
-    client: ClusterClient, counts: Mapping[str, int], timeout_ms: int = 30_000, *, validate_only: bool = False
+    client: ClusterClient,
+    counts: Mapping[str, int],
+    timeout_ms: int = 30_000,
+    *,
+    validate_only: bool = False,
+    patience_ms: int = _QUOTA_PATIENCE_MS,
 ) -> list[tuple[int, str | None]]:
     """Grow topics to these numbers of partitions, and return the error code and message of each, in order."""
     from odradek.network.protocol.messages import create_partitions as messages
@@ -117,10 +122,12 @@ def grow_topics(
         grown = [messages.CreatePartitionsTopic(name=name, count=counts[name], assignments=None) for name in names]
         return messages.CreatePartitionsRequest(topics=grown, timeout_ms=timeout_ms, validate_only=validate_only)
 
-    return _within_quota(client, list(counts), request, lambda response: response.results)
+    return _within_quota(client, list(counts), request, lambda response: response.results, patience_ms)
 
 
-def delete_topics(client: ClusterClient, names: list[str], timeout_ms: int = 30_000) -> list[tuple[int, str | None]]:
+def delete_topics(
+    client: ClusterClient, names: list[str], timeout_ms: int = 30_000, *, patience_ms: int = _QUOTA_PATIENCE_MS
+) -> list[tuple[int, str | None]]:
     """Delete topics, and return the error code and message of each, in order."""
     from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 
@@ -128,7 +135,7 @@ def delete_topics(client: ClusterClient, names: list[str], timeout_ms: int = 30_
         return DeleteTopicsRequest(topic_names=some, timeout_ms=timeout_ms)
 
     # Version 6 lists the topics in another field.
-    return _within_quota(client, names, request, lambda response: response.responses, max_version=5)
+    return _within_quota(client, names, request, lambda response: response.responses, patience_ms, max_version=5)
 
 
 def _within_quota(
@@ -136,6 +143,7 @@ def _within_quota(
     names: list[str],
     request: Callable[[list[str]], Request],
     results_of: Callable[[Any], Iterable[Any]],
+    patience_ms: int = _QUOTA_PATIENCE_MS,
     max_version: int | None = None,
 ) -> list[tuple[int, str | None]]:
     """Send a request for these topics, and later again for only those that the quota of mutations has refused."""
@@ -148,7 +156,7 @@ def _within_quota(
         refused = [name for name in pending if results[name][0] == ErrorCode.THROTTLING_QUOTA_EXCEEDED]
         now, wait_ms = clock.monotonic_ms(), max(response.throttle_time_ms, _BACKOFF_MS)
         admitted_ms = now if refused != pending else admitted_ms
-        pending = refused if now + wait_ms - admitted_ms <= _QUOTA_PATIENCE_MS else []
+        pending = refused if now + wait_ms - admitted_ms <= patience_ms else []
         while pending and (left_ms := now + wait_ms - clock.monotonic_ms()) > 0:
             reason = f"{counted(len(pending), 'topic')} to go"
             client.waits.note("the quota controller_mutation_rate", reason, clock.monotonic_ms() - started_ms)

@@ -9,10 +9,12 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import groupby
 from operator import attrgetter
 from typing import NamedTuple
 
+from odradek.client.admin.topics import topics_seen
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -22,7 +24,6 @@ from odradek.network.protocol.messages.list_partition_reassignments import (
     ListPartitionReassignmentsRequest,
     ListPartitionReassignmentsTopics,
 )
-from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.timer.clock import pause
 
 TIMEOUT_MS = 30_000
@@ -134,10 +135,9 @@ def visible_placements(
 
 def _views(client: ClusterClient, brokers: Iterable[int], topics: Collection[str] | None) -> list[Replicas]:
     """The replicas according to each broker that responds."""
-    wanted = None if topics is None else [MetadataRequestTopic(name=name) for name in topics]
-    request = MetadataRequest(topics=wanted, allow_auto_topic_creation=False)
     found = []
     for broker in brokers:
         with contextlib.suppress(OSError, ApiError):
-            found.append(replicas_of(ClusterMetadata.of(client.call_broker(broker, request, _BROKER_TIMEOUT_MS))))
+            seen = topics_seen(partial(client.call_broker, broker, timeout_ms=_BROKER_TIMEOUT_MS), topics)
+            found.append(replicas_of(ClusterMetadata(topics=seen)))
     return found

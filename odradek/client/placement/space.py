@@ -8,17 +8,16 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from odradek.client.admin.log_dirs import describe_log_dirs
 from odradek.client.placement.replicas import Ongoing, Replicas, ongoing
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.describe_log_dirs import (
-    DescribableLogDirTopic,
-    DescribeLogDirsRequest,
     DescribeLogDirsResult,
 )
 from odradek.network.socket_wrappers import ConnectionFailed
@@ -216,11 +215,7 @@ def read_space(client: ClusterClient, running: Mapping[TopicPartition, Ongoing] 
 
 def endangered(client: ClusterClient, copies: Copies) -> dict[TopicPartition, tuple[int, FileSystem]]:
     """The partitions that are being copied to a file system which has lost half of its margin, with its broker."""
-    numbers: dict[str, list[int]] = {}
-    for tp in copies:
-        numbers.setdefault(tp.topic, []).append(tp.partition)
-    topics = [DescribableLogDirTopic(topic=name, partitions=each) for name, each in numbers.items()]
-    space = _ask(client, {broker for each in copies.values() for broker in each}, topics)
+    space = _ask(client, {broker for each in copies.values() for broker in each}, copies.keys())
     targets = [
         (tp, broker, each)
         for tp, brokers in copies.items()
@@ -245,12 +240,11 @@ def shortage(short: Mapping[TopicPartition, FileSystem]) -> str:
     )
 
 
-def _ask(client: ClusterClient, brokers: Iterable[int], topics: list[DescribableLogDirTopic] | None) -> Space:
+def _ask(client: ClusterClient, brokers: Iterable[int], partitions: Collection[TopicPartition] | None) -> Space:
     space, live = Space(), client.brokers()
     for broker in sorted(live.keys() & brokers):
-        request = DescribeLogDirsRequest(topics=topics, include_file_systems=True)
         try:
-            response = client.call_broker(broker, request, _TIMEOUT_MS)
+            response = describe_log_dirs(client, broker, partitions, _TIMEOUT_MS, include_file_systems=True)
         except (ApiError, ConnectionFailed, UnsupportedVersion):
             continue
         for result in response.results:

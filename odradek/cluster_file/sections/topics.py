@@ -15,6 +15,7 @@ from odradek.client.admin.topics import (
     create_topics,
     grow_topics,
     new_topic,
+    topics_seen,
 )
 from odradek.client.errors import CommandError
 from odradek.client.placement.replicas import Ongoing, ongoing
@@ -34,9 +35,8 @@ from odradek.cluster_file.sections.config_risks import brevity_risk
 from odradek.cluster_file.sections.configs import ConfigEdit, config_edits, read_configs, shown
 from odradek.cluster_file.sections.first_retentions import mark_first_retentions
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.cluster_metadata import ClusterMetadata, TopicMetadata
+from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.schemas.registry.subjects import acl_topic
 from odradek.timer.polling import wait_until
 
@@ -148,8 +148,7 @@ class ReplicaCounts(NamedTuple):
 
 def read_topics(site: Site, names: Collection[str] | None) -> dict[str, TopicMetadata]:
     """The metadata of these topics, or of all."""
-    asked = None if names is None else [MetadataRequestTopic(name=name) for name in names]
-    return ClusterMetadata.of(site.ask(MetadataRequest(topics=asked, allow_auto_topic_creation=False))).topics
+    return topics_seen(site.ask, names)
 
 
 def replica_counts(

@@ -7,17 +7,13 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, Self
 
-from odradek.client.admin.users import list_users, new_password
+from odradek.client.admin.users import CredentialChange, alter_users, list_users, new_password, no_password
 from odradek.cluster_file.edits import Drift, Edit, Findings, Objection, Phase, Site
 from odradek.cluster_file.model import DEFAULT_MECHANISM, Declaration, Secret, UserSpec
 from odradek.network.client.connection import Connection
 from odradek.network.client.jaas_file import JAAS_CONFIG
 from odradek.network.client.mechanisms import LOGIN_MODULES
 from odradek.network.client.security import client_security
-from odradek.network.protocol.messages.alter_user_scram_credentials import (
-    AlterUserScramCredentialsRequest,
-    ScramCredentialDeletion,
-)
 from odradek.network.sasl.jaas import format_module, parse_single
 from odradek.network.sasl.scram_credential import MECHANISMS, MIN_ITERATIONS
 from odradek.network.socket_wrappers import AuthenticationFailed, MechanismNotOffered
@@ -49,17 +45,13 @@ class CredentialEdit(Edit):
         may close the connections of a changed credential."""
         (edit,) = edits
         name, own = edit.name, site.security.get("sasl.mechanism")
-        requests = [
-            AlterUserScramCredentialsRequest(upsertions=[new_password(name, each, edit.password or "", iterations)])
-            for each, iterations in sorted(edit.mechanisms.items(), key=lambda pair: pair[0] == own)
-        ]
-        for each in edit.surplus:
-            deletion = ScramCredentialDeletion(name=name, mechanism=MECHANISMS[each].code)
-            requests.append(AlterUserScramCredentialsRequest(deletions=[deletion]))
-        for request in requests:
-            (result,) = site.client.call_controller(request).results
-            if result.error_code:
-                return [edit.objection(result.error_code, result.error_message)]
+        in_order = sorted(edit.mechanisms.items(), key=lambda pair: pair[0] == own)
+        changes: list[CredentialChange] = [new_password(name, it, edit.password or "", count) for it, count in in_order]
+        changes += (no_password(name, each) for each in edit.surplus)
+        for change in changes:
+            ((code, message),) = alter_users(site.client, [change])
+            if code:
+                return [edit.objection(code, message)]
         return [None]
 
 

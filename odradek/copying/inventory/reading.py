@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
-from odradek.client.admin.acls import acl_filter, list_acls
+from odradek.client.admin.acls import has_authorizer
 from odradek.client.admin.features import read_features
 from odradek.client.admin.log_dirs import describe_log_dirs, largest_replicas, replica_sizes
 from odradek.client.admin.origins import read_origins
@@ -90,7 +90,7 @@ def with_definitions(inventory: Inventory, client: ClusterClient, warn: Callable
         inventory,
         topics={name: replace(inventory.topics[name], settings=each) for name, each in settings.items()},
         declared=read_cluster(client, (), warn=warn, on_refusal=sections.__setitem__),
-        has_authorizer=_has_authorizer(client),
+        has_authorizer=has_authorizer(client),
         unread_topics=inventory.unread_topics | {name: str(error) for name, error in refused.items()},
         unread_sections=sections,
     )
@@ -185,16 +185,6 @@ def _has_members(client: ClusterClient, group: ListedGroup) -> bool:
     with suppress(*FAILURES):
         return bool(view(client, group.group_id).members)
     return False
-
-
-def _has_authorizer(client: ClusterClient) -> bool:
-    try:
-        list_acls(client.call_any, acl_filter(resource="cluster"))
-    except ApiError as error:
-        return error.code is not ErrorCode.SECURITY_DISABLED
-    except UnsupportedVersion:
-        return False
-    return True
 
 
 def _log_sizes(client: ClusterClient) -> dict[str, dict[int, int]]:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
+from odradek.client.admin.records import delete_records
 from odradek.client.errors import CommandError
 from odradek.client.groups.offsets import as_partitions, list_offsets
 from odradek.client.offsets import LATEST
@@ -11,7 +13,6 @@ from odradek.client.refusals import check_code
 from odradek.dev.cluster.brokers import DevCluster
 from odradek.dev.cluster.topics import client_of
 from odradek.log.deletion.retention import delete_old_segments
-from odradek.network.protocol.messages import delete_records
 from odradek.timer.clock import Clock
 from odradek.timer.polling import wait_until
 
@@ -58,10 +59,7 @@ def apply_retention(cluster: DevCluster, clock: Clock, topic: str) -> None:
             if each not in kept or each not in ends:
                 raise CommandError(f"{each} has no leader")
             start = kept[each] if kept[each] >= 0 else ends[each]
-            before = delete_records.DeleteRecordsPartition(partition_index=each.partition, offset=start)
-            topics = [delete_records.DeleteRecordsTopic(name=topic, partitions=[before])]
-            request = delete_records.DeleteRecordsRequest(topics=topics, timeout_ms=_TIMEOUT_MS)
-            (result,) = client.call_leader(*each, request).topics[0].partitions
+            result = delete_records(partial(client.call_leader, *each), {each: start}, _TIMEOUT_MS)[each]
             check_code(result.error_code, None, str(each))
 
 

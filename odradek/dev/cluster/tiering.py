@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
+from odradek.client.admin.features import enable_feature, features_by_broker
 from odradek.client.errors import CommandError
 from odradek.controller.feature_levels import TIERED_STORAGE
 from odradek.dev.cluster.brokers import DevCluster
 from odradek.network.protocol.errors import ApiError
-from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
-from odradek.network.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 
 STORE_FOLDER = "remote-store"
 _TIERING_SWITCH, _STORE = "remote.log.storage.system.enable", "odradek.remote.store"
@@ -34,14 +33,11 @@ def with_tiering(directory: Path, settings: Mapping[str, str]) -> dict[str, str]
 
 def has_feature_everywhere(cluster: DevCluster) -> bool:
     """Whether every broker has applied the feature. If not, it is enabled, so the caller asks again."""
-    request = ApiVersionsRequest(client_software_name="odradek", client_software_version="1")
     try:
         with cluster.client(cluster.brokers, _FEATURES_TIMEOUT_MS) as client:
-            responses = [client.call_broker(broker, request) for broker in client.brokers()]
-            if all(any(each.name == TIERED_STORAGE for each in found.finalized_features) for found in responses):
+            if all(TIERED_STORAGE in each.enabled for each in features_by_broker(client).values()):
                 return True
-            update = FeatureUpdateKey(feature=TIERED_STORAGE, max_version_level=1)
-            client.call_controller(UpdateFeaturesRequest(feature_updates=[update]))
+            enable_feature(client, TIERED_STORAGE)
     except (OSError, ApiError):
         return False
     return False

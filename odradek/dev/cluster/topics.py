@@ -15,7 +15,6 @@ from odradek.controller.topic_names import topic_name_fault
 from odradek.dev.cluster.brokers import DevCluster
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.timer.clock import Clock
 from odradek.timer.polling import wait_until
 
@@ -108,8 +107,7 @@ def _are_free(client: ClusterClient, names: list[str]) -> bool:
     A topic leaves the metadata before the controller has finished its deletion. A client may have recreated it.
     """
     listed = {name for name, topic in client.metadata(names).topics.items() if not topic.error}
-    topics = [CreatableTopic(name=name, num_partitions=1, replication_factor=1) for name in set(names) - listed]
-    results = client.call_controller(CreateTopicsRequest(topics=topics, validate_only=True)).topics
+    results = admin.try_topics(client, [admin.new_topic(name, 1, 1) for name in set(names) - listed])
     return all(each.error_code != ErrorCode.TOPIC_ALREADY_EXISTS for each in results)
 
 

@@ -8,32 +8,25 @@ left as it is. Only the denials that protect the schema registry's topic are mad
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import partial
 
-from odradek.broker.security.acl.bindings import ALL_OPERATIONS, ALLOW, ANY, DENY, LITERAL, WILDCARD
-from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.client.admin.users import new_password
+from odradek.client.admin.acls import DENY, EVERYBODY, AclRule, acl_filter, create_acls, list_acls
+from odradek.client.admin.topics import REGISTRY_TOPICS
+from odradek.client.admin.users import alter_users, list_users, new_password
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
 from odradek.dev.cluster.brokers import DevBroker, DevCluster
 from odradek.dev.security.settings import MECHANISM, USERS, DevSecurity
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
-from odradek.network.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
-from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
-from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
-from odradek.network.protocol.messages.describe_user_scram_credentials import DescribeUserScramCredentialsRequest
 from odradek.timer.clock import Clock
 
 _TIMEOUT_MS = 30_000
 _LOOK_TIMEOUT_MS = 5_000
 
-PERMISSIONS: dict[str, tuple[tuple[ResourceType, Operation], ...]] = {
-    "alice": (
-        (ResourceType.TOPIC, Operation.WRITE),
-        (ResourceType.TOPIC, Operation.CREATE),
-        (ResourceType.TRANSACTIONAL_ID, Operation.WRITE),
-    ),
-    "bob": ((ResourceType.TOPIC, Operation.READ), (ResourceType.GROUP, Operation.READ)),
+PERMISSIONS = {
+    "alice": (("topic", "write"), ("topic", "create"), ("transactional-id", "write")),
+    "bob": (("topic", "read"), ("group", "read")),
 }
 """On every resource of the type. The admin is among the brokers' `super.users`."""
 
@@ -61,64 +54,37 @@ def make_users(cluster: DevCluster, security: DevSecurity, clock: Clock) -> Call
 
 def make_missing(client: ClusterClient, security: DevSecurity) -> list[str]:
     """Those who were not there. Raises CommandError when brokers refuse, OSError and ApiError."""
-    answer = client.call_any(DescribeUserScramCredentialsRequest(users=None))
-    _check([(answer.error_code, answer.error_message)])
-    there = {result.user for result in answer.results}
+    there = list_users(client.call_any)
     missing = [user for user in USERS if user not in there or user in security.new]
-    results = client.call_any(CreateAclsRequest(creations=registry_denials())).results
-    _check((result.error_code, result.error_message) for result in results)
+    _check(create_acls(client, registry_denials()))
     if missing:
         _make(client, missing, security)
     return missing
 
 
-def initial_acls(users: Iterable[str] = USERS) -> list[AclCreation]:
+def initial_acls(users: Iterable[str] = USERS) -> list[AclRule]:
     """The ACLs of `PERMISSIONS` for these users."""
     return [
-        AclCreation(
-            resource_type=resource,
-            resource_name=WILDCARD,
-            resource_pattern_type=LITERAL,
-            principal=f"User:{user}",
-            host=WILDCARD,
-            operation=operation,
-            permission_type=ALLOW,
-        )
+        AclRule(f"User:{user}", resource, "*", operation)
         for user in users
         for resource, operation in PERMISSIONS.get(user, ())
     ]
 
 
-def registry_denials() -> list[AclCreation]:
+def registry_denials() -> list[AclRule]:
     """Return the ACLs that let only super users touch the registry's topics or fence its writer.
 
     A record in those topics can erase any schema.
     """
-    resources = [(ResourceType.TOPIC, name) for name in ("_schemas", "_schemas-highest-ids")]
-    resources.append((ResourceType.TRANSACTIONAL_ID, "odradek-registry-_schemas"))
-    return [
-        AclCreation(
-            resource_type=resource,
-            resource_name=name,
-            resource_pattern_type=LITERAL,
-            principal=f"User:{WILDCARD}",
-            host=WILDCARD,
-            operation=ALL_OPERATIONS,
-            permission_type=DENY,
-        )
-        for resource, name in resources
-    ]
+    resources = [*(("topic", name) for name in REGISTRY_TOPICS), ("transactional-id", "odradek-registry-_schemas")]
+    return [AclRule(EVERYBODY, resource, name, "all", permission=DENY) for resource, name in resources]
 
 
 def _make(client: ClusterClient, users: list[str], security: DevSecurity) -> None:
     """The ACLs first: who has a credential has them."""
-    creations = initial_acls(users)
-    if creations:
-        results = client.call_any(CreateAclsRequest(creations=creations)).results
-        _check((result.error_code, result.error_message) for result in results)
-    upsertions = [new_password(user, MECHANISM, security.passwords[user]) for user in users]
-    results = client.call_controller(AlterUserScramCredentialsRequest(upsertions=upsertions)).results
-    _check((result.error_code, result.error_message) for result in results)
+    if rules := initial_acls(users):
+        _check(create_acls(client, rules))
+    _check(alter_users(client, [new_password(user, MECHANISM, security.passwords[user]) for user in users]))
 
 
 def _check(outcomes: Iterable[tuple[int, str | None]]) -> None:
@@ -127,20 +93,10 @@ def _check(outcomes: Iterable[tuple[int, str | None]]) -> None:
 
 
 def _is_known(cluster: DevCluster, security: DevSecurity, clock: Clock, broker: DevBroker, user: str) -> bool:
-    acls = DescribeAclsRequest(
-        resource_type_filter=ANY,
-        resource_name_filter=None,
-        pattern_type_filter=ANY,
-        principal_filter=f"User:{user}",
-        host_filter=None,
-        operation=ANY,
-        permission_type=ANY,
-    )
     try:
         with cluster.client([broker], _LOOK_TIMEOUT_MS) as client:
-            resources = client.call_broker(broker.broker_id, acls).resources
-        found = sum(len(resource.acls) for resource in resources)
-        if found < len(PERMISSIONS.get(user, ())):
+            found = list_acls(partial(client.call_broker, broker.broker_id), acl_filter(f"User:{user}"))
+        if not found.issuperset(initial_acls([user])):
             return False
         wrap = security.wrapper(user, clock)
         with ClusterClient(

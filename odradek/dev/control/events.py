@@ -8,22 +8,21 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
+from odradek.client.admin.open_transactions import describe_transaction
+from odradek.client.admin.replicas import elect_leaders, reassign
 from odradek.client.errors import CommandError
 from odradek.client.groups.view import GroupView, view
 from odradek.client.refusals import check_code
 from odradek.client.transaction import Transaction, TransactionError
 from odradek.dev.cluster.brokers import DevCluster
 from odradek.dev.cluster.topics import client_of
-from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, ClusterClient
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages import alter_partition_reassignments as reassignments
 from odradek.network.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
-from odradek.network.protocol.messages.describe_transactions import DescribeTransactionsRequest
-from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from odradek.network.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from odradek.network.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
-from odradek.network.protocol.replica_tags import MARK
 from odradek.timer.clock import Clock
 from odradek.timer.polling import wait_until
 
@@ -54,17 +53,12 @@ def move_leader(cluster: DevCluster, clock: Clock, topic: str, partition: int, t
     _settled(cluster, clock, topic, partition, lambda now: target in now.isr, f"is not in sync on broker {target}")
     order = [target, *(each for each in found.replicas if each != target)]
     with client_of(cluster) as client:
-        moved = reassignments.ReassignablePartition(partition_index=partition, replicas=order)
-        topics = [reassignments.ReassignableTopic(name=topic, partitions=[moved])]
-        response = client.call_controller(reassignments.AlterPartitionReassignmentsRequest(topics=topics))
-        for each in (response, *response.responses[0].partitions) if response.responses else (response,):
-            check_code(each.error_code, each.error_message, f"{topic}-{partition}")
-        wanted = [TopicPartitions(topic=topic, partitions=[partition])]
-        election = ElectLeadersRequest(topic_partitions=wanted, unknown_tags=MARK)
+        moved = TopicPartition(topic, partition)
+        check_code(*reassign(client, {moved: order}, _TIMEOUT_MS)[moved], str(moved))
 
         def is_elected(now: PartitionMetadata) -> bool:
             if now.leader != target:
-                client.call_controller(election)
+                elect_leaders(client, [moved], timeout_ms=_TIMEOUT_MS, drains=False)
             return now.leader == target
 
         return _settled(cluster, clock, topic, partition, is_elected, f"is not led by broker {target}").leader
@@ -148,8 +142,7 @@ def remove_members(client: ClusterClient, group: GroupView) -> None:
 def fence(cluster: DevCluster, clock: Clock, transactional_id: str) -> None:
     """Take the id over as a new producer would, which aborts its open transaction."""
     with client_of(cluster) as client:
-        request = DescribeTransactionsRequest(transactional_ids=[transactional_id])
-        (found,) = client.call_coordinator(transactional_id, TRANSACTION_COORDINATOR, request).transaction_states
+        found = describe_transaction(client, transactional_id)
         check_code(found.error_code, None, f"transactional id {transactional_id}")
         try:
             Transaction(client, clock, transactional_id, _TIMEOUT_MS).begin(found.transaction_timeout_ms)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from typing import Any
+from collections.abc import Callable
+from functools import partial
 
-from odradek.broker.security.acl.bindings import ANY
+from odradek.client.admin.acls import AclRule, acl_filter, create_acls, delete_acls, has_authorizer, list_acls
 from odradek.client.admin.quotas import alter_quotas, list_quotas
 from odradek.client.errors import CommandError
 from odradek.client.groups.listing import list_groups
@@ -18,12 +18,9 @@ from odradek.dev.cluster.topics import delete_topics
 from odradek.dev.cluster.users import initial_acls, registry_denials
 from odradek.dev.control.events import remove_members
 from odradek.dev.security.settings import DevSecurity
-from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.group_offsets import delete_group
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
-from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
-from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
-from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
 from odradek.timer.clock import Clock
 from odradek.timer.polling import wait_until
 
@@ -32,15 +29,6 @@ _LOOK_MS = 10
 _EXIT_MS = 1_000
 """For a consumer's process that has just been told to end."""
 _WITHOUT_MEMBERS = ("Empty", "Dead")
-_EVERY_ACL: dict[str, Any] = {
-    "resource_type_filter": ANY,
-    "resource_name_filter": None,
-    "pattern_type_filter": ANY,
-    "principal_filter": None,
-    "host_filter": None,
-    "operation": ANY,
-    "permission_type": ANY,
-}
 
 
 def reset(cluster: DevCluster, security: DevSecurity | None, clock: Clock, registry: DevRegistry | None) -> None:
@@ -75,9 +63,8 @@ def _delete_groups(cluster: DevCluster, client: ClusterClient, clock: Clock) -> 
     for name in with_members:
         remove_members(client, view(client, name))
     for name in {each.group_id for each in groups}:
-        (result,) = client.call_coordinator(name, GROUP_COORDINATOR, DeleteGroupsRequest(groups_names=[name])).results
-        if result.error_code != ErrorCode.GROUP_ID_NOT_FOUND:
-            check_code(result.error_code, None, f"group {name}")
+        if (code := delete_group(client, name)) != ErrorCode.GROUP_ID_NOT_FOUND:
+            check_code(code, None, f"group {name}")
 
 
 def _delete_quotas(client: ClusterClient) -> None:
@@ -86,25 +73,19 @@ def _delete_quotas(client: ClusterClient) -> None:
             check_code(code, message, "quotas")
 
 
-def _replace_acls(client: ClusterClient, clock: Clock, initial: list[AclCreation]) -> None:
-    request = DescribeAclsRequest(**_EVERY_ACL)
-    if client.call_any(request).error_code == ErrorCode.SECURITY_DISABLED:
+def _replace_acls(client: ClusterClient, clock: Clock, initial: list[AclRule]) -> None:
+    def all_brokers_have(rules: set[AclRule]) -> bool:
+        return all(list_acls(partial(client.call_broker, each)) == rules for each in client.brokers())
+
+    if not has_authorizer(client):
         return
-
-    def all_brokers_have(count: int) -> bool:
-        responses = (client.call_broker(each, request) for each in client.brokers())
-        return all(sum(len(each.acls) for each in response.resources) == count for response in responses)
-
-    _check(client.call_any(DeleteAclsRequest(filters=[DeleteAclsFilter(**_EVERY_ACL)])).filter_results, "ACLs")
-    _wait(lambda: all_brokers_have(0), clock, "the ACLs were not removed")
+    (deletion,) = delete_acls(client.call_any, [acl_filter()])
+    check_code(deletion.code, deletion.message, "ACLs")
+    _wait(lambda: all_brokers_have(set()), clock, "the ACLs were not removed")
     if initial:
-        _check(client.call_any(CreateAclsRequest(creations=initial)).results, "ACLs")
-        _wait(lambda: all_brokers_have(len(initial)), clock, "the initial ACLs did not reach every broker")
-
-
-def _check(results: Iterable[Any], subject: str) -> None:
-    for each in results:
-        check_code(each.error_code, each.error_message, subject)
+        for code, message in create_acls(client, initial):
+            check_code(code, message, "ACLs")
+        _wait(lambda: all_brokers_have(set(initial)), clock, "the initial ACLs did not reach every broker")
 
 
 def _wait(condition: Callable[[], bool], clock: Clock, failure: str) -> None:

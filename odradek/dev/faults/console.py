@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.question import Question, cluster_refused, refused
 from odradek.broker.security.authorization import Operation
+from odradek.client.admin.permissions import may_on_cluster
 from odradek.client.errors import CommandError
 from odradek.dev.discovery.channel import ask_supervisor
 from odradek.dev.faults.rules import OWNER
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.messages.describe_cluster import DescribeClusterRequest
 from odradek.reporting.audit import AuditLog, Change
 
 if TYPE_CHECKING:
@@ -28,8 +28,7 @@ def fault_changes(directory: Path, audit: AuditLog) -> dict[str, Reader]:
     """
 
     def ask(client: ClusterClient, question: Question, do: str, **arguments: Any) -> Any:
-        described = client.call_any(DescribeClusterRequest(include_cluster_authorized_operations=True))
-        if not described.cluster_authorized_operations >> Operation.ALTER & 1:
+        if not may_on_cluster(client, Operation.ALTER):
             refused_change = Change("add" if do == "inject" else "remove", "fault", "", "CLUSTER_AUTHORIZATION_FAILED")
             audit.record(question.asker or OWNER, [refused_change])
             raise cluster_refused("Changing faults needs Alter on the cluster.")

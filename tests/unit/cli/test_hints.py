@@ -52,6 +52,7 @@ def test_deleting_beyond_the_end_gives_the_range(monkeypatch, is_readable, expec
         return dict.fromkeys(partitions, 3 if mark == delete_records.EARLIEST else 10)
 
     monkeypatch.setattr(delete_records, "list_offsets", list_offsets)
-    result = SimpleNamespace(error_code=ErrorCode.OFFSET_OUT_OF_RANGE, low_watermark=-1)
-    client = SimpleNamespace(call_leader=lambda *_: SimpleNamespace(topics=[SimpleNamespace(partitions=[result])]))
+    result = SimpleNamespace(partition_index=0, error_code=ErrorCode.OFFSET_OUT_OF_RANGE, low_watermark=-1)
+    response = SimpleNamespace(topics=[SimpleNamespace(name="orders", partitions=[result])])
+    client = SimpleNamespace(call_leader=lambda *_, timeout_ms: response)
     assert expected in delete_records.delete_before(client, TopicPartition("orders", 0), 11)[2]
