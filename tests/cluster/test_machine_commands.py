@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import signal
 import ssl
 import subprocess
@@ -34,6 +35,24 @@ def start(machines, processes):
         machine.start(processes)
     healthy(machines[0].address, len(machines) * processes)
     return machines[0].address
+
+
+@linux_only("GNU grep")
+def test_the_manuals_search_finds_the_audit_lines_of_every_process(make_machines, tmp_path):
+    [machine] = make_machines(1)
+    machine.settings["odradek.log.dir"] = logs = tmp_path / "logs"
+    servers = start([machine], 2)
+    odradek(servers, f"topics create orders --replica-assignment {','.join(map(str, machine.pids))}")
+    for number in "01":
+        assert run("produce", "orders", "-p", number, "-b", servers, stdin=b"record\n").code == 0
+    odradek(servers, "delete-records orders:0:-1 orders:1:-1")
+    [search] = re.findall(r"^grep .*", (ROOT / "docs/monitoring/audit.md").read_text(), re.MULTILINE)
+
+    def deletions():
+        found = subprocess.run(["sh", "-c", search], cwd=logs, capture_output=True, text=True, check=False).stdout
+        return sorted(re.findall(r"action=delete-records .* partition=(\d)", found))
+
+    eventually(lambda: deletions() == ["0", "1"], deletions)
 
 
 def health(servers):
