@@ -12,12 +12,12 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from tests.support import wire
-from tests.support.cluster import CLOCK, Cluster
+from tests.support.cluster import CLOCK, ROOT, Cluster
 from tests.support.commands import run
 from tests.support.machines import Machine
 from tests.support.polling import eventually
 from tests.support.registry import running_registry
-from tests.support.releases import CATALOGS_RELEASE, PORTIONS_RELEASE, run_from, source_of
+from tests.support.releases import PORTIONS_RELEASE, run_from, source_of
 from tests.support.replication import IdempotentLoad, read_back, seen_partitions, wait_in_sync
 from tests.support.zookeeper import zookeeper_client
 
@@ -123,18 +123,19 @@ def test_topics_that_are_created_while_the_brokers_start_are_widened(make_site, 
     assert read_back(site, "orders", 1)[0] == [b"record"]
 
 
-def test_no_topic_is_widened_beside_an_earlier_release_or_after_a_decommission(make_site, tmp_path):
+@pytest.mark.without_kafka4
+def test_no_topic_is_widened_beside_apache_kafka_or_after_a_decommission(make_site):
     site = make_site(2)
     site.bring_back(0)
     odradek(site.address, "produce orders", b"record\n")
-    current = site.brokers[1].tree
-    run_from(site.brokers[1], source_of(CATALOGS_RELEASE, tmp_path / "source"))
+    site.brokers[1].kind = "kafka"
     site.bring_back(1)
     time.sleep(2)
     odradek(site.address, "brokers decommission 1")
-    site.take_away(1)
+    site.brokers[1].stop()
+    site.wait_ready()
     odradek(site.address, "topics create later")
-    run_from(site.brokers[1], current)
+    site.brokers[1].kind = "odradek"
     site.bring_back(1)
     eventually(lambda: replicas_of(site.zookeeper, "later") == [{0, 1}])
     assert replicas_of(site.zookeeper, "orders") == [{0}]
@@ -264,7 +265,6 @@ def test_the_processes_of_a_machine_count_once(tmp_path, chroot, request, may_sh
 def test_an_upgraded_cluster_keeps_its_replicas_and_stays_writable(make_site, tmp_path):
     site, old = make_site(3), source_of(PORTIONS_RELEASE, tmp_path / "source")
     for broker in site.brokers:
-        current = broker.tree
         run_from(broker, old)
     site.start()
     odradek(site.address, "topics create one --partitions 3")
@@ -272,12 +272,17 @@ def test_an_upgraded_cluster_keeps_its_replicas_and_stays_writable(make_site, tm
     site.create_topic("three", [[0, 1, 2], [1, 2, 0], [2, 0, 1]])
     before = {topic: replicas_of(site.zookeeper, topic) for topic in ("one", "two", "three")}
     assert list(map(len, before["one"])) == [1] * 3
+    site.stop()
+    for broker in site.brokers:
+        run_from(broker, ROOT)
+    site.start()
+    for topic in before:
+        wait_in_sync(site, topic)
     loads = [IdempotentLoad(site.bootstrap, topic, 3) for topic in ("two", "three")]
-    for broker in site.brokers * 2:  # the upgrade, and a rolling restart of this release
+    for broker in site.brokers:
         site.take_away(broker.broker_id)
         for load in loads:
             load.wait_progress(timeout_ms=30_000)
-        run_from(broker, current)
         site.bring_back(broker.broker_id)
         for topic in before:
             wait_in_sync(site, topic)

@@ -15,7 +15,7 @@ from tests.support.cluster import ROOT
 from tests.support.commands import run
 from tests.support.disks import FailingDisk
 from tests.support.polling import eventually
-from tests.support.releases import MACHINES_RELEASE, TIERED_RELEASE, run_from, since, source_of
+from tests.support.releases import ROLLING_RELEASES, TIERED_RELEASE, run_from, source_of
 from tests.support.replication import read_back, wait_in_sync
 from tests.support.zookeeper import zookeeper_client
 
@@ -110,7 +110,7 @@ def delete_alone(orders):
 
 
 @pytest.mark.parametrize(
-    ("is_killed", "release"), [(False, None), (True, None), *((True, each) for each in since(MACHINES_RELEASE))]
+    ("is_killed", "release"), [(False, None), (True, None), *((True, each) for each in ROLLING_RELEASES)]
 )
 def test_records_that_the_last_leader_deleted_alone_stay_deleted(orders, chroot, tmp_path, is_killed, release):
     """With a release, that one stores the start in ZooKeeper."""

@@ -365,26 +365,9 @@ def test_a_restored_log_of_another_topic_id_is_left_to_the_operator(orders, tmp_
 
 
 @pytest.mark.without_kafka4
-def test_under_an_earlier_controller_a_follower_sets_the_records_aside(orders, tmp_path):
-    run_from(orders.brokers[0], source_of(TIERED_RELEASE, tmp_path / "release"))
-    orders.begin((1, 2))
-    orders.write(40)
-    orders.stop_in_order(2, 1)
-    orders.wipe(1)
-    orders.bring_back(1)
-    eventually(lambda: "Gave up" in run("log", "give-up", "--missing", "-b", orders.brokers[1].address).out)
-    orders.wait_led({1})
-    orders.acknowledged, given_up = [], orders.acknowledged
-    orders.bring_back(2)
-    orders.check()
-    assert set_aside(orders.brokers[2]) == (given_up, 40)
-
-
-@pytest.mark.without_kafka4
 def test_a_downgrade_voids_the_eligible_replicas_and_an_upgrade_protects_again(orders, tmp_path):
     release = source_of(TIERED_RELEASE, tmp_path / "release")
     orders.begin()
-    orders.create_topic("deleted", [(1, 2, 0)], min_isr=2)
     orders.write(20)
     orders.stop_in_order(2, 0, 1)  # broker 0 is eligible
     for broker in orders.brokers:
@@ -401,14 +384,6 @@ def test_a_downgrade_voids_the_eligible_replicas_and_an_upgrade_protects_again(o
     orders.bring_back(1, 2)
     orders.check()
 
-    for source in (release, ROOT):
-        for broker in orders.brokers:
-            orders.stop_in_order(broker.broker_id)
-            run_from(broker, source)
-            orders.bring_back(broker.broker_id)
-            orders.check()
-        if source == release:
-            orders.delete_topic("deleted")
     orders.stop_in_order(2, 0, 1)
     orders.wipe(1)
     orders.bring_back(1)

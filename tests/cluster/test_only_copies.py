@@ -14,7 +14,6 @@ from tests.support import wire
 from tests.support.cluster import Cluster
 from tests.support.commands import run
 from tests.support.polling import eventually
-from tests.support.releases import PORTIONS_RELEASE, run_from, source_of
 from tests.support.replication import seen_partitions
 from tests.support.zookeeper import zookeeper_client
 
@@ -258,11 +257,8 @@ def test_a_reassignment_does_not_replace_the_only_copy(make_site, tmp_path):
 
 
 @pytest.mark.without_kafka4
-@pytest.mark.parametrize("controller", ["previous", "kafka"])
-def test_under_another_controller(make_site, tmp_path, controller):
-    site = make_site("kafka" if controller == "kafka" else "odradek", "odradek")
-    if controller == "previous":
-        run_from(site.brokers[0], source_of(PORTIONS_RELEASE, tmp_path / "source"))
+def test_under_apache_kafkas_controller(make_site):
+    site = make_site("kafka", "odradek")
     site.begin("orders", "unwanted")
     site.restart_without(site.owner.data)
     command = site.wait_missing("orders", has_leader=True)

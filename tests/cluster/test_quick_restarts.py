@@ -22,7 +22,7 @@ from tests.support.machines import Machine
 from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 from tests.support.release_data import read
-from tests.support.releases import RELEASES, SESSIONS_RELEASE, run_from, since, source_of
+from tests.support.releases import RELEASES, ROLLING_RELEASES, SESSIONS_RELEASE, run_from, source_of
 
 pytestmark = linux_only("the boot id")
 HELD_BACK = "has crashed twice within a minute"
@@ -93,7 +93,7 @@ def test_a_restarted_container(tmp_path, processes):
         container.kill()
 
 
-@pytest.mark.parametrize("release", since(SESSIONS_RELEASE))
+@pytest.mark.parametrize("release", ROLLING_RELEASES)
 def test_a_note_counts_after_a_rollback_and_after_an_upgrade(make_cluster, tmp_path, release):
     cluster = make_cluster(["odradek"] * 2, settings=LONG_SESSION)
     (rolled_back, upgraded), source = cluster.brokers, source_of(release, tmp_path / "source")

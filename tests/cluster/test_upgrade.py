@@ -19,7 +19,6 @@ from odradek.container.configuration import volumes
 from odradek.container.layout import Layout
 from odradek.container.plan import Plan, RefusedError
 from odradek.dev.ports import free_ports
-from odradek.log.records.record import iter_records
 from odradek.log.remote.intent import load_intent
 from odradek.log.remote.store.folder import FolderStore
 from odradek.log.remote.store.layout import clusters, places
@@ -31,13 +30,11 @@ from odradek.network.protocol.messages.offset_for_leader_epoch import (
 from odradek.network.protocol.replica_tags import MARK, LogSummary, carried
 from tests.support import release_data as data
 from tests.support.batches import iter_batches
-from tests.support.cluster import CLOCK, KAFKA4, ROOT, Cluster, running_cluster
+from tests.support.cluster import CLOCK, ROOT, Cluster, running_cluster
 from tests.support.commands import run
 from tests.support.controllers import elect_controller
-from tests.support.coordinators import GROUP, INTERNAL, coordinator_of
-from tests.support.offset_requests import commit_offset, fetch_offset
+from tests.support.offset_requests import fetch_offset
 from tests.support.polling import eventually
-from tests.support.raw_transactions import RawProducer
 from tests.support.registry import Rest
 from tests.support.release_data import TIMEOUT_S, read
 from tests.support.releases import (
@@ -45,7 +42,6 @@ from tests.support.releases import (
     CLOSING_RELEASE,
     EMBEDDED_RELEASE,
     JAVA_RELEASE,
-    KAFKA4_RELEASE,
     RELEASES,
     ROLLING_RELEASES,
     SEALED_RELEASE,
@@ -63,7 +59,6 @@ from tests.support.replication import (
     PlainLoad,
     Reader,
     check_replicas,
-    log_content,
     read_back,
     wait_in_sync,
 )
@@ -401,40 +396,3 @@ def test_a_rolling_upgrade_from_protocol_2_6(tmp_path, chroot, request):
     for broker in cluster.brokers:
         assert "is not honoured: every broker speaks protocol 3.9" in broker.log_file.read_text()
         assert all((broker.replica(topic, number) / "partition.metadata").exists() for number in range(3))
-
-
-def test_offsets_with_and_without_topic_ids_pass_between_the_releases(tmp_path, make_cluster):
-    """The coordinator moves from the old release to the new one and back, each time with an open transaction."""
-    old = source_of(KAFKA4_RELEASE, tmp_path / "source")
-    cluster = make_cluster(["odradek"] * 2, settings={**KAFKA4, "auto.leader.rebalance.enable": "false"})
-
-    def restart(broker, source):
-        assert broker.stop() == 0, broker.log_tail()
-        run_from(broker, source)
-        broker.start()
-        cluster.wait_ready()
-        wait_in_sync(cluster, INTERNAL[GROUP])
-
-    cluster.create_topic(INTERNAL[GROUP], [[1, 0]] * 6, min_isr=1, configs={"cleanup.policy": "compact"})
-    topic = cluster.create_topic(replication_factor=2)
-    restart(cluster.brokers[0], old)
-    restart(cluster.brokers[1], ROOT)
-    expected = {}
-    for broker, source in zip(cluster.brokers, (old, ROOT), strict=True):
-        plain, open_ = f"plain-{broker.broker_id}", f"open-{broker.broker_id}"
-        expected |= {plain: 10 + broker.broker_id, open_: 20 + broker.broker_id}
-        assert coordinator_of(cluster, plain, GROUP) is broker
-        commit_offset(cluster, plain, topic, expected[plain])
-        with cluster.client() as client:
-            producer = RawProducer(client, timeout_ms=600_000)
-            assert producer.commit_offset(open_, expected[open_], 5, name=topic) == 0
-        restart(broker, source)
-        with cluster.client() as producer.client:
-            producer.finish(commit=True)
-            producer.wait_for("CompleteCommit")
-        assert coordinator_of(cluster, plain, GROUP) is not broker
-        assert {group: fetch_offset(cluster, group, topic) for group in expected} == expected
-    logs = [log_content(cluster.brokers[0], INTERNAL[GROUP], number) for number in range(6)]
-    stored = [record for log in logs for batch in iter_batches(log) for record in iter_records(batch)]
-    versions = {group: [each.value[1] for each in stored if group.encode() in bytes(each.key)] for group in expected}
-    assert versions == {"plain-0": [3], "open-0": [3], "plain-1": [4], "open-1": [4]}

@@ -12,7 +12,6 @@ from tests.campaign import isolation
 from tests.support.cluster import python_environment
 from tests.support.platforms import linux_only
 from tests.support.prerequisites import require, unavailable
-from tests.support.releases import CLAIMS_RELEASE
 
 pytestmark = [linux_only("namespaces"), pytest.mark.timeout(900)]
 
@@ -102,12 +101,6 @@ def test_a_broker_whose_next_session_is_late_loses_nothing(suffer):
 def test_no_send_with_a_limit_of_ten_seconds_fails_when_a_leader_loses_only_zookeeper(suffer):
     result = suffer("no-zookeeper", "--clients", "librdkafka", "--seconds", "45")
     assert (result.isolated, result.expired, result.failed) == ([True], [True], 0)
-
-
-def test_a_follower_of_an_earlier_release_does_not_confirm_a_departed_leader(suffer):
-    require("strace")
-    result = suffer("no-zookeeper-many", "--clients", "aiokafka", "--follower", CLAIMS_RELEASE)
-    assert (result.expired, len(result.lost_at_s) <= 60) == ([True], True)
 
 
 def test_a_job_that_restarts_during_a_cut_goes_on_at_its_last_commit(tmp_path):

@@ -18,7 +18,7 @@ from tests.support.cluster import Cluster
 from tests.support.commands import run
 from tests.support.polling import eventually
 from tests.support.release_data import read
-from tests.support.releases import TIERED_RELEASE, run_from, source_of
+from tests.support.releases import ROLLING_RELEASES, run_from, source_of
 from tests.support.replication import leader_of, wait_in_sync
 from tests.support.tiering import TIERED_TOPIC, folder_settings, local_start, objects_in, wait_tiered, write
 from tests.support.zookeeper import zookeeper_client
@@ -369,7 +369,7 @@ def test_a_rehearsal_starts_an_old_copy_of_the_cluster_on_the_same_store(site, z
 
 
 def test_a_rolling_upgrade_and_a_step_back_keep_the_store_whole(zookeeper, tmp_path):
-    store, source = tmp_path / "store", source_of(TIERED_RELEASE, tmp_path / "release")
+    store, source = tmp_path / "store", source_of(ROLLING_RELEASES[0], tmp_path / "release")
     it = Site(
         Cluster(["odradek"] * 2, tmp_path, f"{zookeeper}/tiered-upgrade", folder_settings(store) | SETTINGS), store
     )
