@@ -197,7 +197,7 @@ class RoleChanges:
                 change.partition.default_min_isr = default_min_isr(self._machine_count(state))
                 (leaders if self._leads(change) else followers).append(change)
         if part.given_up:
-            manager.log_manager.forget_lost_ends(part.given_up)
+            manager.log_manager.loading.forget_lost_ends(part.given_up)
         new = (each.partition.topic_partition.topic for each in (*leaders, *followers) if each.state.is_new)
         with manager.log_manager.topic_configs.reading_ahead(new):
             self._make_leaders(part, leaders)
@@ -494,7 +494,7 @@ class RoleChanges:
                 errors[tp] = _code_of(error)
         manager.log_manager.maintenance.forget_deleted(deleted)
         if gone := [tp for tp, (_, delete) in accepted.items() if delete and tp in manager.log_manager.incomplete.ends]:
-            manager.log_manager.forget_lost_ends(gone)
+            manager.log_manager.loading.forget_lost_ends(gone)
         manager.forget_topics({tp.topic for tp, (_, delete) in accepted.items() if delete})
 
 

@@ -31,7 +31,7 @@ def await_room(manager: ReplicaManager, notify_controller: Callable[[], None]) -
             manager.partitions.remove(log.topic_partition)
 
     def retry(path: str, is_news: bool = False) -> None:
-        for log in logs.load_waiting(path):
+        for log in logs.loading.load_waiting(path):
             bring_back(log)
             is_news = True
         try:
@@ -40,11 +40,11 @@ def await_room(manager: ReplicaManager, notify_controller: Callable[[], None]) -
                 is_news = False
         except ZkError as error:
             logger.warning("cannot tell the controller of recovered logs, will retry: %s", error)
-        if is_news or (logs.waiting(path) and path in logs.live_log_dirs):
+        if is_news or (logs.loading.waiting(path) and path in logs.live_log_dirs):
             logs.env.schedule_in(path, "waiting-logs", partial(retry, path, is_news), RETRY_MS)
 
-    for path in filter(logs.waiting, logs.log_dirs):
+    for path in filter(logs.loading.waiting, logs.log_dirs):
         with manager.partitions.state_change_lock:
-            for tp in logs.waiting(path):
+            for tp in logs.loading.waiting(path):
                 manager.mark_offline(tp)
         logs.env.schedule_in(path, "waiting-logs", partial(retry, path), RETRY_MS)

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext, suppress
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -21,16 +21,14 @@ from odradek.log.deletion.directories import DeletionQueue
 from odradek.log.directory.admission import GO, Use
 from odradek.log.directory.identity import check_distinct
 from odradek.log.directory.log_dir import LogDir
-from odradek.log.errors import InconsistentTopicIdError, LogError, StorageError
+from odradek.log.errors import InconsistentTopicIdError, StorageError
 from odradek.log.files.checkpoint import OffsetCheckpoint
-from odradek.log.files.handles import file_names, raise_descriptor_limit
-from odradek.log.files.names import DirectoryKind, current_dir_name, parse_dir_name, renamed_dir_name
+from odradek.log.files.handles import raise_descriptor_limit
+from odradek.log.files.names import DirectoryKind, current_dir_name, renamed_dir_name
 from odradek.log.files.open_file_bound import OpenFileBound, open_files_for
-from odradek.log.journal.layout import Head
-from odradek.log.journal.opening import open_journal, remove_journal, warn_of_no_journal
 from odradek.log.management.incomplete_logs import IncompleteLogs
+from odradek.log.management.loading import LogLoading
 from odradek.log.management.log_table import Creations, LogTable
-from odradek.log.management.lost_markers import skip_lost_end
 from odradek.log.management.maintenance import LogMaintenance
 from odradek.log.management.metrics import LogMetrics
 from odradek.log.management.moves import LogMoves
@@ -39,14 +37,12 @@ from odradek.log.management.scrubber import Scrubber
 from odradek.log.management.settings import DEFAULT_SETTINGS, LogManagerSettings
 from odradek.log.management.sync_rounds import SyncRounds
 from odradek.log.management.topic_configs import TopicConfigs
-from odradek.log.management.waiting_logs import WaitingLogs
 from odradek.log.partition.local.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.state import ProducerStateConfig
-from odradek.log.recovery.journal_replay import Replay
 from odradek.log.recovery.last_run import note_loaded
-from odradek.log.recovery.loader import LoadOptions, open_log
-from odradek.log.recovery.log_dir_loading import LoadProgress, close_logs, closing_threads, load_log_dir, replay_journal
+from odradek.log.recovery.loader import open_log
+from odradek.log.recovery.log_dir_loading import close_logs, closing_threads
 from odradek.log.recovery.strays import FindAssignment, StrayReview
 from odradek.log.topic_partition import TopicPartition
 from odradek.platform.chance import Chance
@@ -63,7 +59,10 @@ logger = logging.getLogger("log.management.manager")
 
 
 class LogManager:
-    """Creates, finds, cuts and deletes logs. Background work: `maintenance`; moves between directories: `moves`."""
+    """Creates, finds, cuts and deletes logs.
+
+    `loading` opens those that exist, `maintenance` does the background work, and `moves` changes their directories.
+    """
 
     on_clean_stop: Callable[[str, list[PartitionLog]], None] | None = None
     """Gets the closed logs of a directory before its clean-shutdown marker is written. May raise `OSError`."""
@@ -101,7 +100,6 @@ class LogManager:
         self._metrics = LogMetrics(metrics)
         self._on_dir_failure = on_dir_failure
         self._table, self._creations = LogTable(), Creations()
-        self._openers: dict[str, WaitingLogs] = {}
         self.incomplete = IncompleteLogs(self._online, self._configs, chance, self.report_failure)
         self.cleaner: LogCleaner | None = None
         if settings.cleaner_enabled:
@@ -136,8 +134,26 @@ class LogManager:
             None if self.cleaner is None else self.cleaner.manager,
             chance,
         )
+        self.loading = self._make_loading()
         self.scrubber = Scrubber(self._table, lambda: self.live_log_dirs, self.env, self._clean_again, metrics, workers)
         self._started = False
+
+    def _make_loading(self) -> LogLoading:
+        return LogLoading(
+            self._dirs,
+            self.env,
+            lambda: self.settings,
+            self._configs,
+            self._producer_config,
+            self._table,
+            self.maintenance,
+            self.incomplete,
+            self._metrics,
+            add=self._add_loaded,
+            refresh_config=self._refresh_config,
+            report_failure=self.report_failure,
+            take_offline=self._take_offline,
+        )
 
     def _clean_again(self, tp: TopicPartition) -> None:
         """Let the cleaner try an uncleanable log again, since the cause may have been repaired."""
@@ -160,12 +176,10 @@ class LogManager:
         claim(self.live_log_dirs, self.cluster_id, self.broker_id, self.env.clock, self.report_failure)
         self.incomplete.begin(find_assignment)
         for log_dir in self._online():
-            self._open_journal(log_dir)
+            self.loading.open_journal(log_dir)
         review_strays(directories, StrayReview(find_assignment, self.env.chance), self.report_failure)
         self._require_live_dir()
-        for log_dir in (each for each in self._locked() if each.path in self._openers):
-            self._load(log_dir)
-        self._store_lost_ends()
+        self.loading.load()
         self.maintenance.forget_missing()
         self._require_live_dir()
         for log in self.all_logs():
@@ -186,129 +200,12 @@ class LogManager:
         if not self.live_log_dirs:
             raise StorageError("none of the log directories is usable: " + ", ".join(self._dirs))
 
-    def _open_journal(self, log_dir: LogDir) -> None:
-        """Replay the journal, whatever the settings are, before anything else reads a segment."""
-        path, settings = log_dir.path, self.settings
-        try:
-            replay = replay_journal(log_dir, settings.recovery_threads_per_dir)
-            self._openers[path] = WaitingLogs(log_dir, replay, partial(self._open_found, replay))
-            if not settings.has_journals:
-                if replay.head is not None and not (log_dir.keeps_journal or replay.is_needed):
-                    replay.sync_links()
-                    remove_journal(path)
-            elif replay.is_short:
-                warn_of_no_journal(path, "use", "the disk is full")
-            elif replay.head is not None or not self.incomplete.await_journal(replay):
-                self._use_journal(log_dir, replay.head)
-        except OSError as error:
-            self.report_failure(path, f"opening the journal: {error}")
-            self._take_offline(path)
-
-    def _use_journal(self, log_dir: LogDir, head: Head | None) -> None:
-        if journal := open_journal(log_dir, head, self.settings.reserve_bytes, self.env.chance, self.report_failure):
-            self.env.journals[log_dir.path] = journal
-
-    def _load(self, log_dir: LogDir) -> None:
-        progress = LoadProgress(log_dir.path, self.env.clock)
-        self._metrics.add_progress(progress, self.settings.recovery_threads_per_dir)
-        opener = self._openers[log_dir.path]
-        try:
-            logs = load_log_dir(log_dir, self.settings.recovery_threads_per_dir, opener.open, progress)
-        except (OSError, StorageError) as error:
-            self.report_failure(log_dir.path, f"loading logs: {error}")
-            self._take_offline(log_dir.path)
-            return
-        for log in logs:
-            self._add_loaded(log)
-        opener.announce()
-
-    def waiting(self, path: str | None = None) -> set[TopicPartition]:
-        """The partitions whose logs are not open because they wait for room, in one directory or in any."""
-        closed = set().union(*(each.waiting for each in self._dirs.values() if path in (None, each.path)))
-        return closed.difference(self.incomplete.held)
-
-    def load_waiting(self, path: str) -> list[PartitionLog]:
-        """Open those waiting logs of a directory that have room now. Any other error fails the directory."""
-        loaded: list[TopicPartition] = []
-
-        def take(log: PartitionLog) -> None:
-            self._add_loaded(log)
-            self._refresh_config(log)
-            loaded.append(log.topic_partition)
-
-        try:
-            if self._dirs[path].is_online:
-                self._openers[path].retry(take)
-        except (OSError, LogError) as error:
-            self.report_failure(path, f"loading logs: {error}")
-        return [log for log in map(self.get_log, loaded) if log is not None]
-
-    def _open_found(self, replay: Replay, directory: str, options: LoadOptions) -> PartitionLog | None:
-        """Open a log, unless it is incomplete. That is judged first, since it needs no room."""
-        (tp, kind), names = parse_dir_name(os.path.basename(directory)), file_names(directory)
-        if kind is DirectoryKind.CURRENT and not self.incomplete.admits(replay, directory, names, options):
-            return None
-        if tp in self.incomplete.ends:  # it has been put back, so the last stop says nothing about it
-            options = replace(options, clean=False)
-        if kind is DirectoryKind.CURRENT and not options.clean:
-            replay.room.require()
-        return self._open(directory, options, names)
-
-    def _open(self, directory: str, options: LoadOptions, names: list[str] | None = None) -> PartitionLog:
-        config = self._configs.get(parse_dir_name(os.path.basename(directory))[0].topic)
-        return open_log(directory, config, self.env, options, producer_config=self._producer_config, names=names)
-
     def _add_loaded(self, log: PartitionLog) -> None:
         if log.is_deleting:
             self._configs.forget(log.topic_partition.topic)  # the name may come to mean another topic
             self._deletions.add(log)
         else:
             self.moves.add_found(log)
-
-    # ---- only replicas that lack records: see `incomplete_logs.py`
-
-    def _store_lost_ends(self) -> None:
-        """Store what the start has found, before the checkpoints forget the missing logs."""
-        loaded = set(self._table.current)
-        for tp in loaded.intersection(self.incomplete.held):  # of two copies, the longer one is used
-            with suppress(StorageError):  # reported: its directory goes offline
-                self.open_held(tp)
-        for log_dir in self._online():
-            self.incomplete.note_missing(self._openers[log_dir.path].replay, loaded | self.waiting() | log_dir.waiting)
-        self.forget_lost_ends(loaded)
-
-    def open_held(self, tp: TopicPartition) -> None:
-        """Open a partition's log with the records that it has, if it is held. Raises `StorageError`."""
-        if (held := self.incomplete.held.get(tp)) is None:
-            return
-        log_dir = self._dirs[os.path.dirname(held.directory)]
-        try:
-            self._add_loaded(log := self._open(held.directory, held.options))
-        except (OSError, StorageError) as error:
-            self.report_failure(log_dir.path, f"loading {tp}: {error}")
-            raise StorageError(f"cannot load {tp}: {error}", log_dir.path) from error
-        self._refresh_config(log)
-        log_dir.waiting.discard(tp)
-        del self.incomplete.held[tp]
-
-    def skip_lost_end(self, log: PartitionLog) -> None:
-        """Have a log that is given up continue after the offsets that it has lost. Raises `StorageError`.
-
-        A tiered one continues after its store, which may have some of those records.
-        """
-        if not log.config.remote_storage_enable:
-            skip_lost_end(log, self.incomplete.ends[log.topic_partition].known)
-
-    def forget_lost_ends(self, partitions: Collection[TopicPartition]) -> None:
-        """Expect no more of these logs than they have, since they are whole, given up or deleted."""
-        ended = [tp for tp in partitions if self.incomplete.ends.pop(tp, None) is not None]
-        self.maintenance.store_recovery_points({log: log.recovery_point for log in map(self.get_log, ended) if log})
-        self.incomplete.store()
-        for log_dir in self.incomplete.end_waits_for_journals():
-            try:
-                self._use_journal(log_dir, None)
-            except OSError as error:
-                self.report_failure(log_dir.path, f"opening the journal: {error}")
 
     # ---- stop
 
@@ -606,7 +503,7 @@ class LogManager:
         `checkpoint`, the caller passes the log to `maintenance.forget_deleted`.
         """
         self._creations.places.pop(tp, None)
-        self.open_held(tp)
+        self.loading.open_held(tp)
         log = self._table.pop(tp, is_future)
         if log is None:
             return None

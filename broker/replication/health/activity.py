@@ -55,4 +55,6 @@ def listed_logs(logs: LogManager, topics: Container[str]) -> Activity:
     found = (log for log in logs.all_logs() if log.topic_partition.topic in topics and not log.is_future)
     sizes = {log.topic_partition: log.size for log in found}
     listed = [LogSize(topic=topic, partition=number, size=size) for (topic, number), size in sizes.items()]
-    return Activity(lists_logs=not (logs.offline_log_dirs or logs.waiting() or logs.incomplete.held), logs=listed)
+    return Activity(
+        lists_logs=not (logs.offline_log_dirs or logs.loading.waiting() or logs.incomplete.held), logs=listed
+    )

@@ -82,7 +82,7 @@ class Doubts:
         self._follows_other_release = resumed.last_zxid is None
         for log in (each for each in logs.all_logs() if not each.is_future):
             self.judge(log, high_watermarks, snapshot, stopped.get(log.parent_dir, {}).get(log.topic_partition))
-        for tp in logs.waiting():
+        for tp in logs.loading.waiting():
             self._pending[tp] = Doubt.LOST if self._has_stored_loss(tp) else Doubt.UNSURE
         for tp, end in logs.incomplete.ends.items():
             if end.synced or tp in logs.incomplete.held:  # a high watermark alone may be an earlier topic's
@@ -167,7 +167,7 @@ class Doubts:
             with self._partitions.state_change_lock:
                 online = self._partitions.online()
                 known = self._pending | {each.topic_partition: lasting_doubt(each.replica.state) for each in online}
-                waiting = dict.fromkeys(self._logs.waiting(path), b"")
+                waiting = dict.fromkeys(self._logs.loading.waiting(path), b"")
                 logs = (log for log in self._logs.all_logs() if log.parent_dir == path)
                 had = self._reassigned | waiting | {log.topic_partition: log.topic_id or b"" for log in logs}
             lost = {tp for tp, doubt in known.items() if doubt is Doubt.LOST}

@@ -69,12 +69,12 @@ def go_on(partition: Partition, state: LeaderAndIsrPartitionState, topic_id: byt
     Unless another replica leads, the log continues after the lost offsets. Raises `StorageError`.
     """
     logs = partition.environment.log_manager
-    logs.open_held(partition.topic_partition)
+    logs.loading.open_held(partition.topic_partition)
     if partition.replica.state.doubt is Doubt.LOST and state.leader in (logs.broker_id, NO_LEADER):
         partition.ensure_log(state, topic_id)
         log = partition.log
         assert log is not None
-        logs.skip_lost_end(log)
+        logs.loading.skip_lost_end(log)
         logger.warning("%s: continuing at offset %d without its lost records", log.topic_partition, log.log_end_offset)
 
 

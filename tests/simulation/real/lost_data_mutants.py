@@ -20,7 +20,7 @@ from odradek.controller.zk.znodes import topics
 from odradek.controller.zk.znodes.payloads import Eligibility
 from odradek.log.deletion import cuts
 from odradek.log.directory.admission import GO, RULES, Use
-from odradek.log.management import incomplete_logs, manager
+from odradek.log.management import incomplete_logs, loading
 from odradek.log.recovery import journal_replay, loader
 from odradek.network.protocol.replica_tags import Doubt
 from tests.simulation.invariants import Invariant
@@ -260,4 +260,4 @@ def a_start_forgets_how_far_a_log_must_reach(patch):
 
 @mutation(Invariant.DURABILITY, only_replicas.a_shortened_only_replica_is_given_up)
 def giving_up_reuses_offsets(patch):
-    patch.setattr(manager, "skip_lost_end", lambda log, end: None)
+    patch.setattr(loading, "skip_lost_end", lambda log, end: None)

@@ -32,7 +32,7 @@ def stays_closed(root, **settings):
     """Through two starts, of which one ends with a kill. Another log works meanwhile."""
     for is_clean in (False, True):
         machine = start(root, **settings)
-        assert (machine.manager.get_log(A0), machine.manager.waiting(), machine.failed) == (None, set(), [])
+        assert (machine.manager.get_log(A0), machine.manager.loading.waiting(), machine.failed) == (None, set(), [])
         write(machine, A1, b"other", b"other")
         machine.manager.shutdown() if is_clean else machine.kill()
 
@@ -45,9 +45,9 @@ def is_whole(root):
 
 
 def give_up(manager):
-    manager.open_held(A0)
-    manager.skip_lost_end(log := manager.get_or_create_log(A0))
-    manager.forget_lost_ends([A0])
+    manager.loading.open_held(A0)
+    manager.loading.skip_lost_end(log := manager.get_or_create_log(A0))
+    manager.loading.forget_lost_ends([A0])
     return log
 
 
@@ -137,7 +137,7 @@ def test_a_full_disk_does_not_hide_that_records_are_missing(crashed, monkeypatch
     os.truncate(crashed.segment, 10)
     monkeypatch.setattr(Room, "require", no_room)
     manager = start(crashed.root).manager
-    assert (list(manager.incomplete.held), manager.waiting()) == ([A0], set())
+    assert (list(manager.incomplete.held), manager.loading.waiting()) == ([A0], set())
 
 
 def test_a_log_that_is_shortened_while_it_waits_for_room_is_opened_only_once(crashed):

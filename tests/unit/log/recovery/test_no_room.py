@@ -56,7 +56,7 @@ def refuse(patch, suffix, code=errno.ENOSPC):
 
 
 def retried(manager, log_dir):
-    return [log for _ in range(BLIND_RETRY) for log in manager.load_waiting(str(log_dir))]
+    return [log for _ in range(BLIND_RETRY) for log in manager.loading.load_waiting(str(log_dir))]
 
 
 def values(machine, tp):
@@ -72,7 +72,7 @@ def test_a_log_waits_for_room_and_then_has_all_its_records(tmp_path, log_dir, su
         machine = Machine(tmp_path)
         manager = machine.manager
         assert (machine.failed, manager.get_log(A0), values(machine, A1)) == ([], None, VALUES)
-        assert (retried(manager, log_dir), manager.waiting()) == ([], {A0})
+        assert (retried(manager, log_dir), manager.loading.waiting()) == ([], {A0})
         with pytest.raises(StorageError, match="waits for room"):
             new(manager, A0)
         write(machine, A1, b"meanwhile")
@@ -83,7 +83,7 @@ def test_a_log_waits_for_room_and_then_has_all_its_records(tmp_path, log_dir, su
         assert not (log_dir / CLEAN_SHUTDOWN_FILE).exists()
         machine = Machine(tmp_path)
     assert (values(machine, A0), values(machine, A1)) == (VALUES, [*VALUES, b"meanwhile"])
-    assert (machine.manager.get_log(A0).recovery_point, machine.manager.waiting()) == (1, set())
+    assert (machine.manager.get_log(A0).recovery_point, machine.manager.loading.waiting()) == (1, set())
     assert (read_journal(str(log_dir)).pieces, list(log_dir.glob("journal-*"))) == ([], [])
 
 
@@ -112,9 +112,9 @@ def test_a_replay_leaves_room_for_the_checkpoints(tmp_path, log_dir, monkeypatch
     monkeypatch.setattr(Room, "free", lambda _: 300)
     monkeypatch.setattr(writer, "release_blocks", lambda fd, positions: None)
     manager = Machine(tmp_path).manager
-    assert (manager.waiting(), retried(manager, log_dir)) == ({A0}, [])
+    assert (manager.loading.waiting(), retried(manager, log_dir)) == ({A0}, [])
     monkeypatch.setattr(Room, "free", lambda _: 2 << 20)
-    assert manager.load_waiting(str(log_dir)) == [manager.get_log(A0)]
+    assert manager.loading.load_waiting(str(log_dir)) == [manager.get_log(A0)]
 
 
 @linux_only("only Linux releases blocks inside a file")
@@ -143,7 +143,7 @@ def test_a_log_that_is_changed_while_it_waits_stays_offline_and_is_reported(tmp_
     directory = log_dir / str(A0)
     os.truncate(directory / SEGMENT, 0) if change == "shortened" else directory.rename(tmp_path / "elsewhere")
     assert [retried(waiting.manager, log_dir) for _ in range(2)] == [[], []]
-    assert (waiting.manager.waiting(), waiting.failed, directory.exists()) == ({A0}, [], change == "shortened")
+    assert (waiting.manager.loading.waiting(), waiting.failed, directory.exists()) == ({A0}, [], change == "shortened")
     assert caplog.text.count("changed or removed while it waited") == 1
     waiting.kill()
     Machine(tmp_path)

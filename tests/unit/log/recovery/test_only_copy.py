@@ -205,7 +205,7 @@ def test_nothing_is_truncated_if_it_cannot_be_salvaged(tmp_path, monkeypatch):
     segment, data = damage(tmp_path, 110)
     forget_clean_shutdown(tmp_path)
     monkeypatch.setattr("odradek.log.segments.split.write_fully", disk_full)
-    assert Broker(tmp_path).start().waiting() == {A0}
+    assert Broker(tmp_path).start().loading.waiting() == {A0}
     assert segment.read_bytes() == data
     assert not list(tmp_path.rglob("*.salvaged"))
 
