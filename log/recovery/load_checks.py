@@ -81,7 +81,7 @@ class LoadChecks:
     def check_closed(self, segment: LogSegment, end_offset: int, names: Collection[str]) -> None:
         base = segment.base_offset
         seal = self._seals.get(base)
-        if seal is None and any((each.segment, each.last_offset + 1) == (base, end_offset) for each in self._recorded):
+        if seal is None and self._has_lost_end(segment, end_offset, names):
             seal = Seal.of_loss(end_offset)  # or its lost end would pass for compaction
             write_seal(self._directory, base, seal)
         with suppress(UnreadableError):
@@ -89,6 +89,22 @@ class LoadChecks:
             if is_as_sealed and self._has_sound_files(segment, end_offset, names):
                 return
         self._apply(segment, self._check(segment, end_offset, seal))
+
+    def _has_lost_end(self, segment: LogSegment, end_offset: int, names: Collection[str]) -> bool:
+        """Whether recorded damage, or an index entry after its last batch, shows that an unsealed segment was cut.
+
+        A compacted log has gaps anyway, into which a damaged entry could point.
+        """
+        base = segment.base_offset
+        if any((each.segment, each.last_offset + 1) == (base, end_offset) for each in self._recorded):
+            return True
+        if self._config.compact or lacks_index(base, names):
+            return False
+        with suppress(CorruptIndexError, CorruptRecordError, UnreadableError):
+            indexed = max(segment.offset_index.last_entry().offset, segment.time_index.last_entry().offset)
+            if base < indexed < end_offset and segment.read_next_offset() <= indexed:
+                return _end_of(self._check(segment, end_offset)) <= indexed  # the quick reading trusts the index
+        return False
 
     def check_last(self, segment: LogSegment, recovery_point: int, names: Collection[str]) -> bool:
         """Check the log's last segment, and return whether its end was cut.

@@ -88,6 +88,26 @@ def test_an_unsealed_segment_needs_an_abort_entry_only_while_records_of_the_tran
     assert faults == ({} if is_compacted else {".txnindex": "lacks the entry for the ABORT marker at 1"})
 
 
+@pytest.mark.parametrize(("kept", "lost"), [(0, [(0, 2)]), (1, [(1, 2)]), (3, [])])
+def test_the_index_of_an_unsealed_segment_shows_that_it_was_cut_between_batches(harness, kept, lost):
+    harness.config = LogConfig()
+    log = _open(harness)
+    for number in range(3):
+        _put(log, (b"k", b"v"), timestamp=1000 + number)
+    segment = log.segments[0]
+    size = sum(each.size for each in list(segment.records.walk())[:kept])
+    log.roll()
+    _put(log, (b"k", b"v"))
+    harness.stop(log)
+    for seal in harness.partition_dir.glob("*.seal.deleted"):
+        seal.unlink()
+    os.truncate(segment.path, size)
+    for _ in range(2):
+        log = _open(harness)
+        assert [(each.first_offset, each.last_offset) for each in damage_of(log)] == lost
+        harness.stop(log)
+
+
 def test_any_flipped_bit_costs_exactly_its_batch(log):
     scrub(log)
     segment = log.segments[1]
