@@ -74,11 +74,6 @@ class OriginAdmin:
         """`read` for the topics that have a replica here."""
         self.read(list({each.topic_partition.topic for each in self._partitions.online()}))
 
-    def is_filling(self, topic: str) -> bool:
-        """Return whether the topic was being filled when its origin was last read. This does not wait."""
-        mark = self._marks.get(topic)
-        return mark is not None and not mark[1]
-
     def await_appends(self, topics: Collection[str]) -> None:
         """Wait for the appends to these topics that have begun. An append reads its mark under the partition's lock."""
         for partition in self._partitions.leaders():

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.groups import error_fields, require_group, topic_error
 from odradek.broker.requests.checks.kafka4 import require_kafka4
+from odradek.broker.requests.checks.origins import is_filling
 from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.log.topic_partition import TopicPartition
@@ -32,7 +33,7 @@ def _audit(call: Call[AlterShareGroupOffsetsRequest], response: AlterShareGroupO
         (it.topic_name, each.partition_index): each.error_code for it in response.responses for each in it.partitions
     }
     for topic in call.request.topics:
-        is_followed = call.broker.origin_admin.is_filling(topic.topic_name)  # a standby sets these all the time
+        is_followed = is_filling(call, topic.topic_name)  # a standby sets these all the time
         for each in topic.partitions:
             code = codes.get((topic.topic_name, each.partition_index), response.error_code)
             details = {"topic": topic.topic_name, "partition": each.partition_index, "offset": each.start_offset}

@@ -15,6 +15,7 @@ from odradek.broker.replication.health import only_copies
 from odradek.broker.replication.results import DeleteRecordsResult
 from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.groups import partitions_of
+from odradek.broker.requests.checks.origins import is_filling
 from odradek.broker.requests.registry import Audit, Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.controller.topic_names import is_repartition
@@ -76,13 +77,8 @@ def _may_delete(call: Call[DeleteRecordsRequest], topic: str) -> bool:
     """
     authorize = partial(call.broker.authorizer.authorize, call.connection, resource=ResourceType.TOPIC, name=topic)
     of_fillers = Operation.ALTER, Operation.ALTER_CONFIGS
-    may_fill = _is_filling(call, topic) and all(authorize(it, explicit=False) for it in of_fillers)
+    may_fill = is_filling(call, topic) and all(authorize(it, explicit=False) for it in of_fillers)
     return may_fill or authorize(Operation.DELETE)
-
-
-def _is_filling(call: Call[DeleteRecordsRequest], topic: str) -> bool:
-    marked_id, is_closed = call.broker.replica_manager.log_manager.env.marks.get(topic, (b"", True))
-    return not is_closed and call.broker.metadata_cache.snapshot.topic_names.get(marked_id) == topic
 
 
 def _audit(call: Call[DeleteRecordsRequest], response: DeleteRecordsResponse) -> Iterator[Change]:
@@ -98,7 +94,7 @@ def _audit(call: Call[DeleteRecordsRequest], response: DeleteRecordsResponse) ->
             found = change(
                 "delete-records", "topic", tp.topic, code, partition=tp.partition, before=before, previous=start
             )
-            is_routine = is_repartition(tp.topic) or _is_filling(call, tp.topic)  # a copy follows its source's start
+            is_routine = is_repartition(tp.topic) or is_filling(call, tp.topic)  # a copy follows its source's start
             yield found._replace(routine=tp if is_routine else None)
 
 

@@ -20,6 +20,7 @@ from typing import Any, Final
 
 from odradek.log.errors import FillError, LogError
 from odradek.log.partition.leader_appends import LogAppendInfo, Run, is_stored
+from odradek.log.partition.local.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.shared_write import MAX_BATCHES_PER_WRITE
 from odradek.log.records.batch import LOG_OVERHEAD, RecordBatch
@@ -41,7 +42,12 @@ _IS_CLOSED: Final = "is closed, since it has moved to another cluster. Send the 
 
 def is_filling(log: PartitionLog) -> bool:
     """Whether the log's topic is marked as being filled."""
-    return log.env.marks.get(log.topic_partition.topic) == (log.topic_id, False)
+    return is_topic_filling(log.env, log.topic_partition.topic, log.topic_id)
+
+
+def is_topic_filling(env: LogEnvironment, topic: str, topic_id: bytes | None) -> bool:
+    """Whether a topic is marked as being filled. The mark of an earlier topic of its name does not count."""
+    return env.marks.get(topic) == (topic_id, False)
 
 
 def obey_mark(

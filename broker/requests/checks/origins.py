@@ -12,6 +12,7 @@ from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.controller.topic_names import check_topic_name
 from odradek.controller.zk.session import ZkError
+from odradek.log.partition.filling import is_topic_filling
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.origin_tags import Origin, TopicOrigin, TopicOrigins
 from odradek.reporting.audit import Change
@@ -77,3 +78,9 @@ def _admit(
 def _failed(topic: str, error: Exception) -> TopicOrigin:
     code, message = client_error_of(error)
     return TopicOrigin(topic=topic, error_code=code, error_message=message)
+
+
+def is_filling(call: Call[Any], topic: str) -> bool:
+    """Whether the topic was being filled when its origin was last read. This does not wait."""
+    broker = call.broker
+    return is_topic_filling(broker.replica_manager.log_manager.env, topic, broker.metadata_cache.topic_id(topic))
