@@ -49,7 +49,7 @@ def _audit(call: Call[CreatePartitionsRequest], response: CreatePartitionsRespon
     counts = {topic.name: topic.count for topic in call.request.topics}
     for each in response.results:
         has_them = call.broker.metadata_cache.partition_count(each.name) == counts[each.name]
-        if not (has_them and each.error_code == ErrorCode.INVALID_PARTITIONS) and each.name not in call.unchanged:
+        if not (has_them and each.error_code == ErrorCode.INVALID_PARTITIONS):
             yield _line(each, counts[each.name])
 
 

@@ -48,7 +48,7 @@ def _failed(name: str, code: ErrorCode, message: str | None = None) -> Creatable
 
 def _audit(call: Call[CreateTopicsRequest], response: CreateTopicsResponse) -> Iterator[Change]:
     for topic, result in zip(call.request.topics, response.topics, strict=True):
-        if result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS and topic.name not in call.unchanged:
+        if result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS:
             yield _line(call, topic, result)
 
 

@@ -47,7 +47,7 @@ def _audit(call: Call[DeleteTopicsRequest], response: DeleteTopicsResponse) -> I
     for each in response.responses:
         is_unknown = each.error_code in (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
         name = each.name or call.broker.metadata_cache.topic_name(each.topic_id) or ""
-        if not is_unknown and name not in call.unchanged:
+        if not is_unknown:
             yield _line(name, each.topic_id, each.error_code)
 
 

@@ -81,7 +81,7 @@ class Call(Generic[RequestT]):
         self.on_end: Callable[[Any | None], None] | None = None
         """Gets the response before it is sent, or None if there is none."""
         self.unchanged: set[Hashable] = set()
-        """For the audit: the objects that the handler has found to be as the request wants them, or has recorded."""
+        """For the audit: the objects that the handler has found to be as the request wants them."""
         self.found: dict[Any, Any] = {}
         """For the audit: what else the handler has found that the response does not tell."""
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable
-from functools import partial
+from dataclasses import dataclass, field
 from typing import Any
 
 from odradek.broker.requests.registry import ApiHandler, Audit, Call
@@ -15,12 +15,36 @@ from odradek.reporting.audit import NO_ERROR, Actor, Change
 logger = logging.getLogger("broker.requests.checks.audit")
 
 
+@dataclass(slots=True)
+class _Watch:
+    """Writes the lines of a call when it ends, but for those that `record_stored` has written."""
+
+    call: Call[Any]
+    handler: ApiHandler
+    audit: Audit
+    recorded: set[str] = field(default_factory=set)
+
+    def __call__(self, response: Any | None) -> None:
+        if unwatch(self.call):
+            self.write(response)
+
+    def write(self, response: Any | None = None) -> None:
+        """Without a response, the outcome is as unknown as after a timeout. A failure must not cost the response."""
+        call = self.call
+        try:
+            if response is None:
+                response = self.handler.error_form(call, ErrorCode.REQUEST_TIMED_OUT, None)
+            record(call, (each for each in self.audit.describe(call, response) if each.name not in self.recorded))
+        except Exception:
+            logger.exception("cannot write the audit lines of %r", call.raw)
+
+
 def watch(call: Call[Any], handler: ApiHandler) -> None:
     """Have the call's lines written when it ends, or when the broker stops before that. A validation has none."""
     audit = handler.audit
     if isinstance(audit, Audit) and not getattr(call.request, "validate_only", False) and audit.applies(call):
-        call.on_end = partial(_end, call, handler, audit)
-        call.broker.audit.unanswered[call.raw] = partial(_write, call, handler, audit, None)
+        call.on_end = watching = _Watch(call, handler, audit)
+        call.broker.audit.unanswered[call.raw] = watching.write
 
 
 def unwatch(call: Call[Any]) -> bool:
@@ -39,31 +63,16 @@ def record(call: Call[Any], changes: Iterable[Change]) -> None:
 def record_stored(call: Call[Any], changes: Iterable[Change]) -> None:
     """Write at once the lines of the changes that ZooKeeper has stored, since the broker may die before it responds.
 
-    NOT_CONTROLLER here means that the session has expired during the write, so the outcome is unknown. The objects are
-    added to `call.unchanged`, and refusals are left to the response.
+    NOT_CONTROLLER here means that the session has expired during the write, so the outcome is unknown. Refusals are
+    left to the response.
     """
     errors = {NO_ERROR: NO_ERROR, ErrorCode.NOT_CONTROLLER.name: ErrorCode.REQUEST_TIMED_OUT.name}
-    if call.on_end is not None:
+    if isinstance(watching := call.on_end, _Watch):
         stored = [each._replace(error=errors[each.error]) for each in changes if each.error in errors]
-        call.unchanged.update(each.name for each in stored)
+        watching.recorded.update(each.name for each in stored)
         record(call, stored)
 
 
 def change(action: str, resource: str, name: str, code: int, **details: Any) -> Change:
     """A `Change` with one of the protocol's error codes."""
     return Change(action, resource, name, ErrorCode.of(code).name, details)
-
-
-def _end(call: Call[Any], handler: ApiHandler, audit: Audit, response: Any | None) -> None:
-    if unwatch(call):
-        _write(call, handler, audit, response)
-
-
-def _write(call: Call[Any], handler: ApiHandler, audit: Audit, response: Any | None) -> None:
-    """Without a response, the outcome is as unknown as after a timeout. A failure here must not cost the response."""
-    try:
-        if response is None:
-            response = handler.error_form(call, ErrorCode.REQUEST_TIMED_OUT, None)
-        record(call, audit.describe(call, response))
-    except Exception:
-        logger.exception("cannot write the audit lines of %r", call.raw)
