@@ -16,6 +16,8 @@ from odradek.log.remote.manifest_format import decode_checked, encode_checked
 from odradek.log.remote.store.interface import Damaged, NotFound, Store, StoreError
 from odradek.log.remote.store.layout import Place, id_text
 
+TIERED = "remote.storage.enable"
+
 
 class Contradiction(StoreError):
     """The store works, and contradicts the log or the settings. The message says what an operator can do."""
@@ -133,7 +135,7 @@ class Intent:
     @property
     def allows_untiered(self) -> bool:
         """Whether the settings are not doubted, and the last ones do not have the topic tiered."""
-        return self.doubted is None and self.settings.get("remote.storage.enable") != "true"
+        return self.doubted is None and self.settings.get(TIERED) != "true"
 
     def is_ahead_of(self, manifest: Manifest | None) -> bool:
         """Whether the manifest has been lost, or replaced by an earlier one."""
@@ -190,7 +192,7 @@ def save_intent(store: Store, place: Place, intent: Intent, version: str | None)
     return Recorded(intent, store.replace(place.intent_key, data, version))
 
 
-DECIDING = ("cleanup.policy", "remote.storage.enable", "retention.bytes", "retention.ms")
+DECIDING = ("cleanup.policy", TIERED, "retention.bytes", "retention.ms")
 
 
 def deciding_settings(config: LogConfig) -> dict[str, str]:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from itertools import pairwise, zip_longest
 from pathlib import Path
+from typing import NamedTuple
 
 from odradek.log.config import MAX_INT64
 from odradek.log.directory.processes import process_directories
@@ -49,6 +50,7 @@ from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import control_type_of, iter_records, reader_of
 from odradek.log.segments.batch_scan import Intact
 from odradek.log.tools.unreplayed import find_unreplayed
+from odradek.log.topic_partition import TopicPartition
 from odradek.reporting.plurals import counted
 
 
@@ -85,16 +87,14 @@ def partition_directories(path: str | os.PathLike[str]) -> list[Path]:
     path = Path(path)
     if _logs(path):
         return [path]
-    found = []
+    return [child for child, _, kind in _named_children(path) if kind is not DirectoryKind.DELETE and child.is_dir()]
+
+
+def _named_children(path: Path) -> Iterator[tuple[Path, TopicPartition, DirectoryKind]]:
+    """The entries of a log directory that are named after a partition, in order."""
     for child in sorted(path.iterdir()):
-        if child.is_dir():
-            try:
-                kind = parse_dir_name(child.name)[1]
-            except LogError:
-                continue
-            if kind is not DirectoryKind.DELETE:
-                found.append(child)
-    return found
+        with suppress(LogError):
+            yield child, *parse_dir_name(child.name)
 
 
 def _logs(directory: Path) -> list[Path]:
@@ -137,30 +137,32 @@ class Verifier:
         directories = partition_directories(path)
         is_partition = directories == [path]
         log_directory = path.parent if is_partition else path
-        clean, flushed = (log_directory / CLEAN_SHUTDOWN_FILE).exists(), _recovery_points(log_directory)
-        if not is_partition:  # a move may end before the checkpoint is read again
-            flushed |= dict.fromkeys(_renamed_in(path) - {each.name for each in directories}, 0)
+        clean, before = (log_directory / CLEAN_SHUTDOWN_FILE).exists(), _Flushed.of(log_directory, path)
         for found in find_unreplayed(directories):
             yield Finding(Severity.WARNING, str(found.directory), found.message)
         for directory in directories:
             yield from self._partition(directory, clean, ends)
         if is_partition:
-            yield from _checkpoint(log_directory / RECOVERY_POINT_CHECKPOINT, ends, flushed, has_all=False)
+            yield from _own_recovery_point(path, ends, before)
         else:
-            yield from self._log_directory(path, ends, flushed)
+            yield from self._log_directory(path, ends, before)
         for nested in process_directories(path).values():
             yield from self.verify(nested)
 
     # A log directory
 
-    def _log_directory(self, path: Path, ends: dict[str, int], flushed: Mapping[str, int]) -> Iterator[Finding]:
+    def _log_directory(self, path: Path, ends: dict[str, int], before: _Flushed) -> Iterator[Finding]:
         try:
             if read_meta_properties(path) is None:
                 yield Finding(Severity.NOTE, str(path / META_PROPERTIES), "is missing")
         except LogError as error:
             yield Finding(Severity.ERROR, str(path / META_PROPERTIES), str(error))
         for name in OFFSET_CHECKPOINTS:
-            yield from _checkpoint(path / name, ends, flushed, has_all=True)
+            floors = before.floors(_Flushed.of(path, path), ends) if name == RECOVERY_POINT_CHECKPOINT else {}
+            try:
+                yield from _compare(path / name, _offsets_in(path / name), ends, floors)
+            except LogError as error:
+                yield Finding(Severity.ERROR, str(path / name), str(error))
 
     # A partition directory
 
@@ -309,52 +311,60 @@ def _stored_epochs(directory: Path) -> LeaderEpochCache:
         return LeaderEpochCache(None)
 
 
-def _checkpoint(path: Path, ends: dict[str, int], flushed: Mapping[str, int], *, has_all: bool) -> Iterator[Finding]:
-    """Compare a checkpoint with the `ends` of logs by directory name. `has_all` if those are all of the log directory.
+class _Flushed(NamedTuple):
+    """One reading of how far a log directory's logs are flushed. A running broker changes it during a verification."""
 
-    What is missing below a recovery point has been lost. A running broker moves that point, so it counts only as far as
-    `flushed` had it before the logs were read.
-    """
-    try:
-        entries = OffsetCheckpoint(path).read()
-    except LogError as error:
-        if has_all:
-            yield Finding(Severity.ERROR, str(path), str(error))
-        else:  # it is not one of the files that the user has asked about
-            yield Finding(Severity.WARNING, str(path), f"{error}; the log's end is not checked")
-        return
-    flushed = flushed if path.name == RECOVERY_POINT_CHECKPOINT else {}
-    renamed = _renamed_in(path.parent) if has_all and flushed else set()
-    for tp, offset in entries.items():
-        end = ends.get(str(tp))
-        is_lost = min(offset, flushed.get(str(tp), 0)) > (end or 0)
-        if end is None and has_all:
-            text = f"lists {tp}, which has no segments in this log directory"
-            if is_lost and str(tp) not in renamed:
-                yield Finding(Severity.ERROR, str(path), f"{text}; unless you have moved them out, they are lost")
-            else:
-                yield Finding(Severity.NOTE, str(path), text)
-        elif end is not None and offset > end:
-            text = f"has offset {offset} for {tp}, whose log ends at {end}"
-            yield Finding(Severity.ERROR if is_lost else Severity.WARNING, str(path), text)
-
-
-def _recovery_points(log_directory: Path) -> dict[str, int]:
-    try:
-        return {str(tp): it for tp, it in OffsetCheckpoint(log_directory / RECOVERY_POINT_CHECKPOINT).read().items()}
-    except LogError:  # `_checkpoint` reports it
-        return {}
-
-
-def _renamed_in(log_directory: Path) -> set[str]:
+    points: Mapping[str, int]
+    renamed: set[str]
     """The partitions that have a directory which is being moved or deleted, or a stray that a start may restore."""
-    found = set()
-    for name in os.listdir(log_directory):
-        with suppress(LogError):
-            tp, kind = parse_dir_name(name)
-            if kind is not DirectoryKind.CURRENT and not is_spare(name):
-                found.add(str(tp))
-    return found
+
+    @classmethod
+    def of(cls, log_directory: Path, verified: Path) -> _Flushed:
+        children = (each for each in _named_children(verified) if not is_spare(each[0].name))
+        renamed = {str(tp) for _, tp, kind in children if kind is not DirectoryKind.CURRENT}
+        try:
+            return cls(_offsets_in(log_directory / RECOVERY_POINT_CHECKPOINT), renamed)
+        except LogError:  # it is reported when the checkpoint is compared
+            return cls({}, renamed)
+
+    def floors(self, after: _Flushed, ends: Mapping[str, int]) -> dict[str, int]:
+        """The offsets below which missing records are lost, by the readings before and after the `ends` were found."""
+        elsewhere = (self.renamed | after.renamed) - ends.keys()
+        return {name: min(it, after.points.get(name, 0)) for name, it in self.points.items() if name not in elsewhere}
+
+
+def _offsets_in(checkpoint: Path) -> dict[str, int]:
+    """A checkpoint's offsets by directory name. Raises `LogError`."""
+    return {str(tp): offset for tp, offset in OffsetCheckpoint(checkpoint).read().items()}
+
+
+def _own_recovery_point(directory: Path, ends: Mapping[str, int], before: _Flushed) -> Iterator[Finding]:
+    """Compare a single partition directory with the checkpoint beside it."""
+    path = directory.parent / RECOVERY_POINT_CHECKPOINT
+    try:
+        own = {name: offset for name, offset in _offsets_in(path).items() if name in ends}
+    except LogError as error:  # it is not one of the files that the user has asked about
+        yield Finding(Severity.WARNING, str(path), f"{error}; the log's end is not checked")
+    else:
+        yield from _compare(path, own, ends, before.floors(_Flushed.of(directory.parent, directory), ends))
+
+
+def _compare(
+    checkpoint: Path, offsets: Mapping[str, int], ends: Mapping[str, int], floors: Mapping[str, int]
+) -> Iterator[Finding]:
+    """Compare a checkpoint's offsets with the `ends` of the logs. What is missing below their `floors` is lost."""
+    for name, offset in offsets.items():
+        end = ends.get(name)
+        is_lost = floors.get(name, 0) > (end or 0)
+        if end is None:
+            text = f"lists {name}, which has no segments in this log directory"
+            if is_lost:
+                yield Finding(Severity.ERROR, str(checkpoint), f"{text}; unless you have moved them out, they are lost")
+            else:
+                yield Finding(Severity.NOTE, str(checkpoint), text)
+        elif offset > end:
+            text = f"has offset {offset} for {name}, whose log ends at {end}"
+            yield Finding(Severity.ERROR if is_lost else Severity.WARNING, str(checkpoint), text)
 
 
 def _lost_segments(directory: Path, bases: list[int]) -> Iterator[Finding]:

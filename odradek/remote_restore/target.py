@@ -19,6 +19,7 @@ from odradek.client.groups.offsets import list_offsets
 from odradek.client.offsets import EARLIEST, LATEST
 from odradek.client.refusals import check_code
 from odradek.copying.settings import SIZE_LIMIT, Extent, TopicSettings, expiring, portable
+from odradek.log.remote.intent import TIERED
 from odradek.log.remote.manifest_format import load
 from odradek.log.remote.store.interface import Store, StoreError
 from odradek.log.remote.store.layout import Place
@@ -30,7 +31,6 @@ from odradek.remote_restore.copying import is_copy
 from odradek.remote_restore.sources import Source
 from odradek.timer.polling import wait_until
 
-TIERED = "remote.storage.enable"
 _NO_BATCHES = "0"
 _POLL_MS = 200
 

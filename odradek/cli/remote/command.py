@@ -23,6 +23,7 @@ from odradek.cli.terminal.progress import ByteProgress
 from odradek.client.admin.configs import config_value
 from odradek.client.admin.topics import BROKER_DEFAULT
 from odradek.client.errors import CommandError
+from odradek.log.remote.intent import TIERED
 from odradek.log.remote.store.interface import Store
 from odradek.log.remote.store.layout import PRESENCE, Place, clusters, id_text
 from odradek.log.remote.store.opening import SETTING
@@ -30,7 +31,7 @@ from odradek.platform.chance import SystemChance
 from odradek.remote_restore.displaced import Displaced
 from odradek.remote_restore.restoring import Order, restore_topic
 from odradek.remote_restore.sources import Source
-from odradek.remote_restore.target import TIERED, Target
+from odradek.remote_restore.target import Target
 from odradek.reporting.plurals import counted
 
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)

@@ -9,7 +9,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import NamedTuple, TypeVar
 
-from odradek.log.remote.intent import Intent, load_intent
+from odradek.log.remote.intent import TIERED, Intent, load_intent
 from odradek.log.remote.manifest import UNCLAIMED, Manifest, Segment
 from odradek.log.remote.manifest_format import load, load_displaced
 from odradek.log.remote.reader import Reader
@@ -17,7 +17,6 @@ from odradek.log.remote.rebuilding import unexplained, why_outdated
 from odradek.log.remote.store import layout
 from odradek.log.remote.store.interface import Archived, Damaged, NotFound, Store
 from odradek.log.remote.store.layout import INDEX_FILE, INTENTS, LIST_FILE, MANIFESTS, SNAPSHOT_FILE, Place, part_file
-from odradek.remote_restore.target import TIERED
 
 T = TypeVar("T")
 
@@ -75,10 +74,7 @@ def _verify_topic(store: Store, places: list[Place]) -> Iterator[Report]:
             reported.add(place.partition)
             yield report
     for place in (places[0]._replace(partition=number) for number in range(count) if number not in reported):
-        report = _Partition(store, place).check()  # its leader may have written the manifest meanwhile
-        if report.manifest is None and not report.findings:
-            report.findings.append(Finding(MISSING, place.manifest_key, _ABSENT))
-        yield report
+        yield _Partition(store, place).check(needs_manifest=True)  # its leader may have written one meanwhile
 
 
 def _uploading_partitions(manifest: Manifest | None) -> int:
@@ -102,14 +98,14 @@ class _Partition:
         self._report = Report(place)
         self._expected: set[str] = set()
 
-    def check(self) -> Report:
+    def check(self, *, needs_manifest: bool = False) -> Report:
         place, report = self._place, self._report
         present = set(self._store.keys(place.data_prefix))
         intent = self._intent()
         try:
             report.manifest, segments = self._listed()
             if report.manifest is None:
-                self._without_manifest(present, intent)
+                self._without_manifest(present, intent, is_needed=needs_manifest)
                 return report
             outdated = self._why_outdated()
             suspected = {segment: found for segment in segments if (found := self._check(segment))}
@@ -158,11 +154,13 @@ class _Partition:
         segments = (segment for each in (loaded.manifest, *displaced.values()) for segment in each.segments)
         return loaded.manifest, list(dict.fromkeys(segments))
 
-    def _without_manifest(self, present: set[str], intent: Intent) -> None:
+    def _without_manifest(self, present: set[str], intent: Intent, *, is_needed: bool) -> None:
         if present and present.issubset(self._store.keys(self._place.data_prefix)):  # else they are being deleted
             detail = "these objects have no manifest; unless the topic is being deleted, run `odradek remote rebuild`"
             self._report.findings.append(Finding(MISSING, self._place.data_prefix, detail))
-        elif not present and intent.revision and self._intent().revision:  # a deletion removes the intent last
+            return
+        has_had_one = not present and intent.revision and self._intent().revision  # a deletion removes the intent last
+        if has_had_one or (is_needed and not self._report.findings):
             self._report.findings.append(Finding(MISSING, self._place.manifest_key, _ABSENT))
 
     def _check(self, segment: Segment) -> list[Finding]:
