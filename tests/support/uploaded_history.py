@@ -10,8 +10,8 @@ from odradek.log.records.compression.codecs import Codec
 from odradek.log.records.record import BatchBuilder, ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.remote.batches import NO_PRODUCERS, batches_in
 from odradek.log.remote.manifest import Manifest
-from odradek.log.remote.manifest_format import load, save
-from odradek.log.remote.store.layout import Place
+from odradek.log.remote.manifest_format import load, save, save_displaced
+from odradek.log.remote.store.layout import DISPLACED, Place, new_name
 from odradek.log.remote.upload import Upload
 from odradek.log.segments.txn_index import AbortedTxn
 from odradek.log.topic_partition import TopicPartition
@@ -122,3 +122,8 @@ def change_manifest(store, place, change):
 
 def expire(store, place, offset):
     return change_manifest(store, place, lambda manifest: manifest.starting_at(offset))
+
+
+def displace(store, place, epoch, manifest):
+    """Store a list of segments that the leader of this epoch has displaced."""
+    save_displaced(store, place, new_name(DISPLACED, epoch, SystemChance()), manifest)

@@ -3,11 +3,8 @@
 import pytest
 
 from odradek.client.errors import CommandError
-from odradek.log.remote.manifest_format import save_displaced
-from odradek.log.remote.store.layout import DISPLACED, new_name
 from odradek.log.remote.store.opening import open_store
 from odradek.network.protocol.errors import ErrorCode
-from odradek.platform.chance import SystemChance
 from odradek.remote_restore.copying import Copier
 from odradek.remote_restore.target import Target
 from tests.site.test_site import commands_in
@@ -28,7 +25,7 @@ from tests.support.tiered_records import (
 )
 from tests.support.tiering import TIERED_TOPIC, folder_settings, objects_in
 from tests.support.transactions import transactional_producer
-from tests.support.uploaded_history import PLACE, History, expire
+from tests.support.uploaded_history import PLACE, History, displace, expire
 
 KEEP = {"retention.ms": "-1", "max.message.bytes": "12345"}
 
@@ -228,13 +225,11 @@ def test_displaced_records_become_a_topic_of_their_own(new, store, place, restor
     history = History().grow(2, 28)
     manifest = history.upload(store, place, configs=KEEP)
     start = manifest.segments[2].base_offset
-    save_displaced(store, place, new_name(DISPLACED, 1, SystemChance()), manifest.starting_at(start))
+    displace(store, place, 1, manifest.starting_at(start))
     done = restore(place.topic, "--displaced", "--as", name := wire.fresh_name())
     assert done.code == 0, done.err
     assert rows(new, name, True) == history.rows(start, history.end, True)
-    save_displaced(
-        store, place, new_name(DISPLACED, 1, SystemChance()), manifest.ending_by(manifest.segments[0].end_offset)
-    )
+    displace(store, place, 1, manifest.ending_by(manifest.segments[0].end_offset))
     done = restore(place.topic, "--displaced", "--as", name := wire.fresh_name())
     assert (done.code, f"--displaced-by 1 --displaced-from {start} " in done.err) == (1, True), done.err
     done = restore(place.topic, "--displaced-from", str(start), "--as", name)

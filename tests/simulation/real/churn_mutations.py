@@ -46,14 +46,14 @@ def instance_ids_are_not_loaded(patch: Patch) -> None:
     patch.setitem(changes._DECODERS, keys.MEMBER, decode)
 
 
-@mutation(Invariant.TOPIC_IDENTITY)
+@mutation(Invariant.TOPIC_IDENTITY, caught_by="recreation")
 def offsets_are_known_by_topic_name(patch: Patch) -> None:
     """They are removed only by a coordinator that sees the deletion."""
     patch.setattr(TopicIds, "review", lambda self, groups, partition, leader_epoch: None)
     patch.setattr(TopicIds, "stale_test", lambda self: lambda partition, value: False)
 
 
-@mutation(Invariant.KNOWN_TOPICS)
+@mutation(Invariant.KNOWN_TOPICS, caught_by="controller restarts")
 def a_starting_broker_knows_no_topics(patch: Patch) -> None:
     patch.setattr(MetadataCache, "add_provisional", lambda self, stored: None)
 

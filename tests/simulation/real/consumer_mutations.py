@@ -89,7 +89,7 @@ def members_are_told_before_it_is_stored(patch: Patch) -> None:
     patch.setattr(Update, "write", write)
 
 
-@mutation(Invariant.GROUP_EPOCH)
+@mutation(Invariant.GROUP_EPOCH, caught_by="coordinator alone")
 def what_was_not_acknowledged_is_told_the_second_time(patch: Patch) -> None:
     """A batch whose acknowledgement failed counts as stored when the member asks again."""
     patch.setattr(ConsumerGroup, "is_unsettled", property(lambda self: False, lambda self, _: None), raising=False)

@@ -41,7 +41,7 @@ from odradek.log.segments.index_file import IndexFile
 from odradek.log.segments.window import window_of
 from odradek.network.protocol.errors import ErrorCode
 from tests.simulation.invariants import Invariant, InvariantBroken
-from tests.simulation.planted import Mutant, MutantSurvived, Patch, Plant
+from tests.simulation.planted import Mutant, MutantSurvived, Mutations, Patch, Plant
 from tests.simulation.real import ahead_mutations as of_ahead
 from tests.simulation.real import churn_mutations as of_churn
 from tests.simulation.real import consumer_mutations as of_consumers
@@ -49,15 +49,12 @@ from tests.simulation.real import share_mutations as of_shares
 from tests.simulation.real.run import AHEAD, CHURN, ONE_BROKER, SHARE_GROUPS, Plan, freeze_modules, run
 
 THREE_BROKERS = Plan()
-MUTATIONS: dict[str, tuple[Mutant, Plan]] = {}
+MUTATIONS = Mutations()
+"""Each is caught by a `Plan`."""
 
 
 def mutation(invariant: Invariant, plan: Plan = THREE_BROKERS) -> Callable[[Plant], Plant]:
-    def add(plant: Plant) -> Plant:
-        MUTATIONS[plant.__name__] = Mutant(plant, invariant), plan
-        return plant
-
-    return add
+    return MUTATIONS.add(invariant, plan)
 
 
 # -- the log -----------------------------------------------------------------------------------------------------------
@@ -299,23 +296,15 @@ def generations_are_not_stored(patch: Patch) -> None:
     patch.setattr(GroupWriter, "store_group", lambda self, group_id, value, on_done: on_done(ErrorCode.NONE))
 
 
+# One that would take dozens of seeds among all kinds of faults names the one kind that shows it.
 for _module, _plan in ((of_consumers, THREE_BROKERS), (of_shares, SHARE_GROUPS), (of_churn, CHURN), (of_ahead, AHEAD)):
-    MUTATIONS.update({name: (mutant, _plan) for name, mutant in _module.MUTATIONS.items()})
-
-RARE = {
-    "what_was_not_acknowledged_is_told_the_second_time": "coordinator alone",
-    "accepts_are_confirmed_before_they_are_stored": "all behind",
-    "share_state_is_confirmed_before_it_is_replicated": "all behind",
-    "deposed_leaders_may_write_share_state": "deposed leader",
-    "offsets_are_known_by_topic_name": "recreation",
-    "a_starting_broker_knows_no_topics": "controller restarts",
-}
-"""These take dozens of seeds among all kinds of faults, so they are looked for with the one kind that shows them."""
+    for _mutant in _module.MUTATIONS.values():
+        mutation(_mutant.invariant, replace(_plan, only=_mutant.caught_by))(_mutant.plant)
 
 
-def find(mutant: Mutant, plan: Plan, seeds: range) -> tuple[int, InvariantBroken]:
+def find(mutant: Mutant, seeds: range) -> tuple[int, InvariantBroken]:
     """`Mutant.find` on whole brokers. Replays run only for their own mutants: they would catch many others first."""
-    plan = replace(plan, only=RARE.get(mutant.plant.__name__), has_replays=mutant.invariant is Invariant.REPLAY)
+    plan = replace(mutant.caught_by, has_replays=mutant.invariant is Invariant.REPLAY)
 
     def simulate(seed: int) -> None:
         error = run(seed, plan).error
@@ -338,7 +327,7 @@ if __name__ == "__main__":
     missed = 0
     for each in options.names or MUTATIONS:
         try:
-            seed, violation = find(*MUTATIONS[each], range(options.seeds))
+            seed, violation = find(MUTATIONS[each], range(options.seeds))
             print(f"{each}: seed {seed}: {violation}", flush=True)
         except MutantSurvived as survived:
             missed += 1

@@ -22,7 +22,7 @@ mutation = MUTATIONS.add
 _MAX_INT = 2**31 - 1
 
 
-@mutation(Invariant.SHARE_FINALITY)
+@mutation(Invariant.SHARE_FINALITY, caught_by="all behind")
 def accepts_are_confirmed_before_they_are_stored(patch: Patch) -> None:
     real = SharePartition.acknowledge
 
@@ -37,12 +37,12 @@ def accepts_are_confirmed_before_they_are_stored(patch: Patch) -> None:
     patch.setattr(SharePartition, "acknowledge", acknowledge)
 
 
-@mutation(Invariant.SHARE_FINALITY)
+@mutation(Invariant.SHARE_FINALITY, caught_by="all behind")
 def share_state_is_confirmed_before_it_is_replicated(patch: Patch) -> None:
     patch.setattr(ReplicatedStateLog, "await_replication", lambda self, offset, timeout_ms, done: done(ErrorCode.NONE))
 
 
-@mutation(Invariant.SHARE_FENCING)
+@mutation(Invariant.SHARE_FENCING, caught_by="deposed leader")
 def deposed_leaders_may_write_share_state(patch: Patch) -> None:
     real = Shard._entry_for_leader
     patch.setattr(Shard, "_entry_for_leader", lambda self, key, epoch, operation: real(self, key, _MAX_INT, operation))

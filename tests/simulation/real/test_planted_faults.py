@@ -74,4 +74,4 @@ def test_a_wrong_signature_fails_although_the_broker_survives_it() -> None:
         patch.setattr(TransactionCoordinator, "end_transaction", lambda self: None)
 
     with pytest.raises(TypeError, match="argument"):
-        find(Mutant(outdated, Invariant.CLIENTS_PROGRESS), Plan(duration_ms=4_000, faults=frozenset()), range(3))
+        find(Mutant(outdated, Invariant.CLIENTS_PROGRESS, Plan(duration_ms=4_000, faults=frozenset())), range(3))

@@ -14,11 +14,11 @@ from odradek.log.records.record import iter_records
 from odradek.log.remote.batches import NO_PRODUCERS, batches_in
 from odradek.log.remote.intent import Contradiction, accept_settings, load_intent
 from odradek.log.remote.manifest import UNCLAIMED
-from odradek.log.remote.manifest_format import load, save_displaced
+from odradek.log.remote.manifest_format import load
 from odradek.log.remote.reader import Reader
 from odradek.log.remote.rebuilding import plan_rebuild
 from odradek.log.remote.store.interface import StoreError
-from odradek.log.remote.store.layout import DISPLACED, Place, id_text, new_name, part_file
+from odradek.log.remote.store.layout import Place, id_text, part_file
 from odradek.platform.chance import SystemChance
 from odradek.remote_restore.copying import Copier
 from odradek.remote_restore.displaced import Displaced
@@ -28,7 +28,7 @@ from odradek.remote_restore.target import Target, check_retention
 from odradek.timer.clock import ManualClock
 from tests.support.commands import run
 from tests.support.memory_store import MemoryStore
-from tests.support.uploaded_history import PLACE, History, change_manifest, expire
+from tests.support.uploaded_history import PLACE, History, change_manifest, displace, expire
 from tests.unit.log.remote.replicas import Replica, values
 
 TO = Place("new-cluster", "t", b"n" * 16, 0)
@@ -151,7 +151,7 @@ def test_displaced_records_are_chosen_by_the_election():
         source_of(store, Displaced())
     starts = {3: manifest.segments[2].base_offset, 5: manifest.segments[1].base_offset}
     for epoch, start in starts.items():
-        save_displaced(store, PLACE, new_name(DISPLACED, epoch, SystemChance()), manifest.starting_at(start))
+        displace(store, PLACE, epoch, manifest.starting_at(start))
     with pytest.raises(CommandError, match=r"add one of: --displaced-by 3 .*; --displaced-by 5 "):
         source_of(store, Displaced())
     chosen = {epoch: source_of(store, Displaced(epoch)).partitions[0].manifest for epoch in starts}
@@ -163,7 +163,7 @@ def test_of_a_range_that_a_leader_has_listed_twice_the_later_list_counts():
     manifest = History().grow(0, 28).upload(store)
     for written_ms, last in ((2, 2), (1, 1)):
         listed = replace(manifest.ending_by(manifest.segments[last].end_offset), written_ms=written_ms)
-        save_displaced(store, PLACE, new_name(DISPLACED, 3, SystemChance()), listed)
+        displace(store, PLACE, 3, listed)
     assert source_of(store, Displaced()).partitions[0].manifest.segments == manifest.segments[:3]
 
 

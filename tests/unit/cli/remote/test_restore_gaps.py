@@ -10,10 +10,9 @@ from odradek.log.records.record import ControlType, iter_records, parse_end_txn_
 from odradek.log.remote.batches import batches_in
 from odradek.log.remote.intent import Intent, save_intent
 from odradek.log.remote.manifest import NO_ABORT
-from odradek.log.remote.manifest_format import load, save, save_displaced
+from odradek.log.remote.manifest_format import load, save
 from odradek.log.remote.reader import Reader
 from odradek.log.remote.rebuilding import plan_rebuild
-from odradek.log.remote.store.layout import DISPLACED, new_name
 from odradek.platform.chance import SystemChance
 from odradek.remote_restore.copying import Copier
 from odradek.remote_restore.salvage import intact_runs
@@ -22,7 +21,7 @@ from odradek.remote_restore.target import Target
 from odradek.timer.clock import ManualClock
 from tests import sized
 from tests.support.memory_store import MemoryStore
-from tests.support.uploaded_history import PLACE, History
+from tests.support.uploaded_history import PLACE, History, displace
 from tests.unit.cli.remote.test_restore import TO, content, source_of
 
 
@@ -204,7 +203,7 @@ def test_segments_behind_an_older_manifest_are_a_gap(reason):
     older = replace(manifest.ending_by(last.base_offset), leader_epoch=int(reason == "deposed"))
     save(store, PLACE, older, version, SystemChance())
     if reason == "displaced":
-        save_displaced(store, PLACE, new_name(DISPLACED, 0, SystemChance()), manifest.starting_at(last.base_offset))
+        displace(store, PLACE, 0, manifest.starting_at(last.base_offset))
     if reason == "unfinished":
         store.delete([PLACE.key(last.name, "snapshot")])
     assert source_of(store).partitions[0].gaps == ([] if reason else [Gap(last.base_offset, None)])

@@ -8,13 +8,11 @@ from odradek.cli.remote import stores
 from odradek.log.remote import manifest_format
 from odradek.log.remote.intent import Intent, save_intent
 from odradek.log.remote.manifest import UNCLAIMED
-from odradek.log.remote.manifest_format import save_displaced
-from odradek.log.remote.store.layout import DISPLACED, new_name
 from odradek.log.remote.store.opening import open_store
 from odradek.platform.chance import SystemChance
 from tests.support.commands import run
 from tests.support.memory_store import MemoryStore
-from tests.support.uploaded_history import PLACE, History, expire
+from tests.support.uploaded_history import PLACE, History, displace, expire
 
 OTHER = PLACE._replace(topic="other", topic_id=b"x" * 16)
 TIERED = {"remote.storage.enable": "true"}
@@ -97,7 +95,7 @@ def test_unlisted_objects_fail_only_a_strict_run(store):
 def test_displaced_segments_are_verified(store):
     manifest, chance = store.manifest, SystemChance()
     kept = manifest.ending_by(manifest.segments[1].end_offset)
-    save_displaced(store, PLACE, new_name(DISPLACED, 1, chance), manifest.starting_at(kept.end_offset))
+    displace(store, PLACE, 1, manifest.starting_at(kept.end_offset))
     manifest_format.save(store, PLACE, kept, store.get(PLACE.manifest_key).version, chance)
     assert verify("--strict") == (0, [])
     store.damage(key := PLACE.key(manifest.segments[-1].name, "snapshot"))
