@@ -345,9 +345,8 @@ class Partition(LeaderSyncs):
                 run.awaits_flush, self._flush_end = True, run.end_offset
             if not self.remote_replicas:
                 reached = self._reached_by_disk(log, run)
-                if self.isr_state.maximal.issubset(self.assignment) and log.offsets.maybe_increment_high_watermark(
-                    reached
-                ):
+                is_alone = self.isr_state.maximal.issubset(self.assignment)
+                if is_alone and log.offsets.maybe_increment_high_watermark(reached):
                     run.is_replicated = reached.message_offset >= run.end_offset
                     return True
                 return False

@@ -88,7 +88,7 @@ class Shutdown(Series):
     def end_portion(self) -> None:
         """Hand over what had no drain, and leave the other partitions.
 
-        A broker of an earlier release has begun to follow its successors, so it is told to stop those too.
+        A broker of Apache Kafka has begun to follow its successors, so it is told to stop those too.
         """
         core, leadership, broker = self._core, self._core.context.leadership, self._broker
         self._note_stopping()  # its session may have ended during the drain

@@ -66,7 +66,7 @@ EXPECT_MS: Final = LIMIT_MS + DRAIN_MS
 assert PATIENCE_MS + _ELECTION_MS < DRAIN_MS <= LIMIT_MS - _ANNOUNCE_MS
 
 _SAFE: Final = DrainOutcome.DRAINED, DrainOutcome.UNKNOWN
-"""An earlier release cannot do better, however long an election waits."""
+"""A leader that refuses to drain cannot do better, however long an election waits."""
 
 States = dict[TopicPartition, PartitionState]
 Elections = dict[TopicPartition, Election | Exception]
@@ -243,7 +243,7 @@ class Drains:
     def _note_leader(self, run: _Progress, number: int, broker: int, response: LeaderAndIsrResponse) -> None:
         """Stop waiting for a leader whose response does not say that it is draining.
 
-        An earlier release ignores the changes, and so will not report.
+        It has refused the request, as one for an earlier broker epoch, and so will not report.
         """
         reports = carried(response, Reports)
         if run.number == number and not (reports is not None and reports.is_draining):

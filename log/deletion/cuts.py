@@ -364,9 +364,9 @@ class LoadingCuts:
 
     def _remove(self, doomed: Sequence[LogSegment]) -> None:
         unseal(self.directory, (segment.base_offset for segment in doomed))
+        self.producers.delete_snapshots([segment.base_offset for segment in doomed])
         for segment in doomed:
             self.segments.remove(segment.base_offset)
-            self.producers.delete_snapshot(segment.base_offset)
             salvage_segment(segment.records)
             segment.change_suffix(DELETED_SUFFIX)
             segment.close_handles()

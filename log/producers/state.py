@@ -8,8 +8,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import os
-from bisect import bisect_left
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from operator import attrgetter, itemgetter
@@ -386,8 +385,7 @@ class ProducerStateManager:
 
     def replace_snapshots(self, snapshots: Mapping[int, bytes]) -> None:
         """Replace all snapshots from the first of these on, and forget the state. The first is written last."""
-        for offset in [each for each in self._snapshots if each >= min(snapshots)]:
-            self.delete_snapshot(offset)
+        self.delete_snapshots([each for each in self._snapshots if each >= min(snapshots)])
         for offset in sorted(snapshots, reverse=True):
             self.keep_snapshot(offset, snapshots[offset])
             self.sync_snapshot(offset)
@@ -405,8 +403,7 @@ class ProducerStateManager:
         Snapshots above it, or at or below the log start, are deleted. `map_end_offset` tells where the caller must go
         on with the batches of the log.
         """
-        for offset in [o for o in self._snapshots if o > log_end_offset or o <= log_start_offset]:
-            self.delete_snapshot(offset)
+        self.delete_snapshots([each for each in self._snapshots if not log_start_offset < each <= log_end_offset])
         if log_end_offset == self.map_end_offset:
             self.on_log_start_offset_incremented(log_start_offset)
             return
@@ -420,7 +417,7 @@ class ProducerStateManager:
                 found = read_snapshot(self.snapshot_path(offset))
             except CorruptSnapshotError as error:
                 logger.warning("deleting the corrupt producer snapshot %s: %s", self.snapshot_path(offset), error)
-                self.delete_snapshot(offset)
+                self.delete_snapshots([offset])
                 continue
             logger.info("%s: loading producer state from the snapshot at offset %d", self.topic_partition, offset)
             for entry in found:
@@ -445,8 +442,7 @@ class ProducerStateManager:
     def truncate_fully_and_start_at(self, offset: int) -> None:
         """Forgets everything and deletes all snapshots; the state begins at `offset`."""
         self._clear()
-        for snapshot in self._snapshots:
-            self.delete_snapshot(snapshot)
+        self.delete_snapshots(self._snapshots)
         self._last_snapshot_offset = 0
         self.map_end_offset = offset
 
@@ -465,15 +461,13 @@ class ProducerStateManager:
         strays = [offset for offset in self._snapshots if offset not in bases]
         if strays and strays[-1] >= max(bases, default=0):
             strays.pop()
-        for offset in strays:
-            self.delete_snapshot(offset)
+        self.delete_snapshots(strays)
 
-    def delete_snapshot(self, offset: int) -> None:
-        """Deletes the snapshot at `offset`, if there is one."""
-        known, at = self._snapshots, bisect_left(self._snapshots, offset)
-        if at < len(known) and known[at] == offset:
-            self._snapshots, self.is_durable = known[:at] + known[at + 1 :], False
-        unlink_if_exists(self.snapshot_path(offset))
+    def delete_snapshots(self, offsets: Sequence[int]) -> None:
+        """Deletes the snapshots that there are at these offsets."""
+        self.forget_snapshots(offsets)
+        for offset in offsets:
+            unlink_if_exists(self.snapshot_path(offset))
 
     def forget_snapshots(self, offsets: Iterable[int]) -> list[int]:
         """Stop using these snapshots, and return the offsets that had one. `set_snapshot_aside` renames their files."""

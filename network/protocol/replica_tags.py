@@ -187,7 +187,7 @@ class Handover(Struct):
 
 class DrainOutcome(IntEnum):
     UNKNOWN = 0
-    """The leader is of an earlier release, which does not tell."""
+    """The leader has not taken the order, or has told an outcome that this release does not know."""
     DRAINED = 1
     BEHIND = 2
     """The successor has not caught up."""

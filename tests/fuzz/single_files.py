@@ -126,7 +126,7 @@ def _producers(path: Path) -> None:
     state.remove_expired(_CLOCK.wall_ms())
     state.take_snapshot(sync=False)
     for offset in (10**9, 0):
-        state.delete_snapshot(offset)
+        state.delete_snapshots([offset])
 
 
 def _epochs(path: Path) -> None:

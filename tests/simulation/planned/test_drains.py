@@ -210,7 +210,7 @@ def test_a_rebalance_does_not_act_in_the_last_moments_of_an_earlier_pause(site):
     assert (rebalanced(site), outcomes(site)) == (1, {"BEHIND": 1, "EXPIRED": 1})
 
 
-def test_a_rebalance_elects_without_a_drain_under_a_leader_of_an_earlier_release(site):
+def test_a_rebalance_elects_without_a_drain_under_a_leader_that_does_not_take_the_order(site):
     site.patch(leader_and_isr, "carried", lambda *_: None)
     assert (rebalanced(site), outcomes(site)) == (2, {"UNKNOWN": 1})
 

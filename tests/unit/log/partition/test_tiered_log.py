@@ -171,7 +171,7 @@ def test_a_transaction_stays_open_below_the_local_start(tmp_path: Path, clean: b
         if snapshots != "kept":
             path.write_bytes(b"")
         if snapshots == "missing":
-            log.producers.delete_snapshot(int(path.stem))
+            log.producers.delete_snapshots([int(path.stem)])
     delete_uploaded_segments(log, lambda: 3)
     harness.stop(log) if clean else log.close_handles()
     log = harness.open(clean=clean)
