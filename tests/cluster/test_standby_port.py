@@ -145,7 +145,7 @@ def test_other_machines_need_the_password_and_an_old_round_is_not_ready(tmp_path
 @pytest.mark.parametrize(
     ("options", "code", "message"),
     [
-        *((f"--http-port 0 --{it}", 2, "is for a following run") for it in ("once", "finish", "dry-run", "give-up")),
+        *((f"--http-port 0 --{it}", 2, "cannot be combined") for it in ("once", "finish", "dry-run", "give-up")),
         ("--http-host 127.0.0.1", 2, "--http-host needs --http-port"),
         ("--http-password-file x", 2, "--http-password-file needs --http-port"),
         ("--http-port 0 --http-password-file {folder}/absent", 2, "--http-password-file: cannot read"),

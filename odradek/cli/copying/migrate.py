@@ -45,7 +45,7 @@ from odradek.cluster_file.edits import Drift
 from odradek.copying.inventory.plan import Plan, Request, Standing
 from odradek.copying.migration.finishing import CLOSING_WAIT_MS, Outcome, finish, give_up, open_without_source, switch
 from odradek.copying.migration.moving import Migration
-from odradek.copying.migration.standby import Standby, Status
+from odradek.copying.migration.standby import PART_NAMES, Standby, Status
 from odradek.copying.results import WAIT_MS
 from odradek.copying.selection import Selection
 from odradek.copying.subjects import skip_ids
@@ -105,7 +105,7 @@ class _Order:
             if getattr(self, name) is not None and self.http_port is None:
                 raise CommandError(f"{_options([name], '')} needs --http-port", exit_code=2)
         if self.http_port is not None and not self.follows:
-            raise CommandError(f"--http-port is for a following run, without {_options(_ENDING, 'or')}", exit_code=2)
+            raise CommandError(f"--http-port cannot be combined with {_options(_ENDING, 'or')}", exit_code=2)
 
     @property
     def follows(self) -> bool:
@@ -157,11 +157,13 @@ def _schema_options(function: F) -> F:
     show_default=True,
     help="With --finish: for how long nothing may be written or committed at the source.",
 )
-@click.option("--close-source", is_flag=True, help="With --finish: close the topics of an Odradek source instead.")
-@click.option("--without-source", is_flag=True, help="With --finish: open the copies as they are; the source is lost.")
+@click.option("--close-source", is_flag=True, help="With --finish: close an Odradek source's topics to producers.")
+@click.option(
+    "--without-source", is_flag=True, help="With --finish, if the source is lost: open the copies as they are."
+)
 @gap_option("With --without-source: ")
 @click.option("--give-up", is_flag=True, help="Open the source's topics that an interrupted switch has closed.")
-@click.option("--without-target", is_flag=True, help="With --give-up: do not ask the target; it is lost.")
+@click.option("--without-target", is_flag=True, help="With --give-up, if the target is lost: do not contact it.")
 @click.option("--reclaim", is_flag=True, help="Make the target's open topics and stale copies follow the source again.")
 @click.option("--force", is_flag=True, help="With --reclaim: do not ask before a topic is closed.")
 @risky_option
@@ -208,7 +210,7 @@ def command(
             try:
                 _migrate(source, target, _registries(other, listed.topics), selection, order, watch)
             except RegistryError as error:
-                raise CommandError(f"cannot bring the schemas: {error}") from None
+                raise CommandError(f"cannot copy the schemas: {error}") from None
 
 
 @contextlib.contextmanager
@@ -291,7 +293,9 @@ def _migrate(
             note(order.named("Following the source. When its applications have stopped, run this with --finish."))
             status = _follow(standby := Standby(migration, plan, from_any_thread(_show_lag)), watch)
             plan, failures = standby.plan, dict(status.failures)
-            problems = [f"the {what} are behind: {reason}" for what, reason in status.problems.items() if plan.admitted]
+            problems = [
+                f"the {PART_NAMES[it]} are behind: {why}" for it, why in status.problems.items() if plan.admitted
+            ]
     return _conclude(order, Outcome(plan.topics_that_are(Standing.DONE), failures), problems)
 
 
@@ -308,7 +312,7 @@ def _follow(standby: Standby, watch: Watch) -> Status:
 def _name_what_stays(order: _Order, plan: Plan, selection: Selection) -> None:
     lacks = list(plan.lacks.values())
     if selection.is_partial:
-        lacks.append("quotas, and ACLs on anything but these topics: a run without --topic brings them")
+        lacks.append("quotas, and ACLs on anything but these topics: a run without --topic copies them")
     for each in lacks:
         item(order.named(f"Not moved: {each}."), {"event": "not-moved", "what": each})
 

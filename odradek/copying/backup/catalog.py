@@ -180,7 +180,7 @@ class CatalogWriter:
         except NotFound:
             if any(store.keys(_RUNS)):
                 raise Damaged(
-                    f"{store} has runs of a backup, but has lost {CATALOG}; back up to another place"
+                    f"{store} has runs of a backup, but has lost {CATALOG}; back up to another location"
                 ) from None
             self.catalog = Catalog()
         if self.catalog.beat:
@@ -262,7 +262,7 @@ class CatalogWriter:
             except (NotFound, Damaged) as error:
                 raise CommandError(
                     f"--keep has deleted no file, because it cannot tell which ones run {entry.number} needs: {error}; "
-                    "put its description back, or begin a new backup in another place"
+                    "put its description back, or begin a new backup in another location"
                 ) from None
         unneeded = (
             key

@@ -19,7 +19,7 @@ from odradek.network.protocol.origin_tags import ORIGINAL, Closed, Filling, Gapp
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.reporting.plurals import counted
 
-CLOSING = "producers, and the groups' own positions"
+CLOSING = "producers, and the groups' own offsets"
 """The attribute of the change that closes a topic of the target."""
 _CURE = "delete it on the target, or leave it out"
 _STALE = (
@@ -203,7 +203,7 @@ def _add_reclaiming(plan: Plan, name: str, theirs: TopicState, ours: TopicState)
         plan.notes.append(f"the copy of topic {name} is stale or may lack tombstones, and is copied afresh")
     elif plan.standings[name] is Standing.DIVERGED:
         own = counted(sum(ours.written) - sum(common_ends(theirs, ours) or ()), "offset")
-        risk = "their committed records are saved in a topic of their own, and this one is deleted and copied afresh"
+        risk = "their records are saved in a separate topic, and this topic is then deleted and copied again"
         plan.show([Drift("topic", name, f"{own} that the source lacks", "", None, risk)], [name])
 
 

@@ -33,7 +33,9 @@ Confirmation = Callable[[list[Drift]], None]
 Note = Callable[[str], None]
 
 CLOSING_WAIT_MS = 10_000
-_STALE = "its copy is stale: it has the records of an earlier topic of that name, and its groups' offsets are as old"
+_STALE = (
+    "its copy is stale: it has the records of an earlier topic of that name, and the committed offsets of that topic"
+)
 _LACKS = "its copy may have values that the source has deleted, because it may have missed their tombstones"
 
 
@@ -163,7 +165,7 @@ def _require_stopped(migration: Migration, now: Inventory, names: Collection[str
         positions = {group.name: own for group, own in within(now.groups, names).items()}
         for name in active:
             text = positions_text(positions.get(name, {})) or "none"
-            transfer.audience.warn(f"group {name} has members at the source, and moves with these positions: {text}")
+            transfer.audience.warn(f"group {name} has members at the source, and moves with these offsets: {text}")
     else:
         signs = [*signs, *(f"group {name} has members" for name in active)]
     if signs:

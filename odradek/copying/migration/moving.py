@@ -239,7 +239,7 @@ class Migration:
         return kept
 
     def copy_once(self, plan: Plan, wait_ms: int) -> list[str]:
-        """Copy what the source had in the plan, with its positions. Returns why positions were not brought."""
+        """Copy what the source had in the plan, with its committed offsets. Returns why those were not copied."""
         self.copy_records(plan.admitted)
         self.note_progress()
         copier, audience, wanted = self.copier, self.transfer.audience, plan.wanted
@@ -251,7 +251,7 @@ class Migration:
         held = copy_results(self.source, copier, wanted, wait_ms, audience.note)
         held += [f"topic {name} is behind" for name in stalled(plan, copier.failures)]
         if held:
-            return [f"the groups keep their earlier positions, since {'; '.join(held)}"]
+            return [f"the groups keep their earlier committed offsets, since {'; '.join(held)}"]
         return refused + self.bring_positions(self.compare_positions(plan, wanted, copier.ends))
 
     def lags(self, progress: Inventory, names: Collection[str]) -> dict[str, int]:

@@ -126,7 +126,7 @@ def _resets(plan: Plan) -> Iterator[tuple[Group, Positions, Positions]]:
 def _reset_groups(transfer: Transfer, plan: Plan) -> None:
     """Take the groups back to the source's offsets. Those that a reader of the copy commits later then stay.
 
-    A group that reads no other topics is created anew, so that it counts as such a reader only once it has members
+    A group that reads no other topics is created again, so that it counts as such a reader only once it has members
     again. If the command is killed in between, the next one brings the source's offsets.
     """
     others = within(plan.present.groups, set(plan.present.names).difference(plan.topics_that_are(*RECLAIMED)))
