@@ -18,9 +18,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client import group_offsets
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.delete_records import (
-    DeleteRecordsPartitionResult,
-)
+from odradek.network.protocol.messages.delete_records import DeleteRecordsPartitionResult
 
 if TYPE_CHECKING:
     from odradek.broker.console.room import Reader

@@ -23,9 +23,7 @@ from odradek.client.transaction import Transaction, TransactionError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.describe_producers import (
-    PartitionResponse,
-)
+from odradek.network.protocol.messages.describe_producers import PartitionResponse
 from odradek.network.protocol.messages.write_txn_markers import (
     WritableTxnMarker,
     WritableTxnMarkerTopic,

@@ -27,10 +27,7 @@ from odradek.client.refusals import check_code
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.describe_log_dirs import (
-    DescribeLogDirsResponse,
-    SetAsideFile,
-)
+from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsResponse, SetAsideFile
 from odradek.network.protocol.replica_tags import GivenUp, GiveUp, MissingCopy
 from odradek.reporting.plurals import counted
 from odradek.timer.polling import wait_until

@@ -10,9 +10,7 @@ from odradek.client.admin.log_dirs import Sizes, describe_log_dirs, largest_repl
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.describe_log_dirs import (
-    DescribeLogDirsResponse,
-)
+from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsResponse
 from odradek.network.socket_wrappers import ConnectionFailed
 
 _TIMEOUT_MS = 5_000

@@ -17,9 +17,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError
-from odradek.network.protocol.messages.describe_log_dirs import (
-    DescribeLogDirsResult,
-)
+from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsResult
 from odradek.network.socket_wrappers import ConnectionFailed
 
 WARNING_PERCENT = 85
