@@ -1,10 +1,6 @@
 """What commands and the console add to Kafka's requests for the audit log. Other brokers skip these tagged fields.
 
-| message              | tag             | content                                                      |
-|----------------------|-----------------|--------------------------------------------------------------|
-| OffsetCommit request | `TAG`           | `BY_OPERATOR`: it resets the offsets                         |
-| InitProducerId       | `TAG`           | `BY_OPERATOR`: it aborts another producer's transaction      |
-| any request          | `FORWARDED_TAG` | the addresses for which the console sends it, as UTF-8       |
+docs/development/internals.md says which message carries what.
 """
 
 from __future__ import annotations
@@ -17,6 +13,7 @@ from odradek.network.protocol.replica_tags import TAG
 BY_OPERATOR: Final = {TAG: b"\x01"}
 """It is not empty, so the request's last byte is not 0, as that of every flexible request without a tag is."""
 FORWARDED_TAG: Final = TAG + 1
+"""It has the addresses for which the console sends a request, as UTF-8."""
 
 
 def forwarded_for(request: Struct) -> str:

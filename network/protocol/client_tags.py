@@ -1,9 +1,6 @@
 """A broker's list of its clients, in a tagged field of DescribeCluster. A broker that responds without it has none.
 
-| message                 | content         |
-|-------------------------|-----------------|
-| DescribeCluster request | `ClientsWanted` |
-| its response            | `ClientList`    |
+docs/development/internals.md says which message carries what.
 """
 
 from __future__ import annotations

@@ -1,12 +1,6 @@
 """What the brokers of `odradek server --processes` say about their machine, in the tagged field of `replica_tags`.
 
-| message                    | content                                         |
-|----------------------------|-------------------------------------------------|
-| DescribeCluster request    | empty: the client takes `Machine`               |
-| its response               | `Machine`, from a broker that has a supervisor  |
-| DescribeCluster request    | `WhichMachine`                                  |
-| its response               | the brokers of that `Machine`, from any broker  |
-| ControlledShutdown request | `StoppingBrokers`, if the whole machine stops   |
+docs/development/internals.md says which message carries what.
 """
 
 from __future__ import annotations

@@ -1,11 +1,7 @@
 """What commands and brokers tell each other about topics that are filled with a copy of another topic.
 
 The messages travel in the tagged field of `replica_tags.py`. A broker that answers without one cannot take a copy.
-
-| Message, without resources | Content of the request | Content of the response |
-|---|---|---|
-| DescribeConfigs | `TopicOrigins` with only the topics | Their `TopicOrigins` |
-| IncrementalAlterConfigs | The wanted `TopicOrigins` | `TopicOrigins` with only the topics and errors |
+docs/development/internals.md says which message carries what.
 
 The batches travel in a Produce request with `FILL_ACKS`. A partition's records are then the log end offset that they
 continue, as `FILL_PREFIX`, and any number of batches with their own offsets.

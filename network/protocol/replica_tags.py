@@ -1,34 +1,7 @@
 """What Odradek's controller, brokers and commands tell each other about the completeness of replicas.
 
 It travels in one tagged field of Kafka's messages, which Apache Kafka and earlier releases skip.
-
-| message                              | content                                                        |
-|--------------------------------------|----------------------------------------------------------------|
-| LeaderAndIsr request                 | empty: the controller takes `Reports`                          |
-| its partitions                       | `Guidance`, unless that is the default                         |
-| the same request without partitions  | `PlannedChanges`                                               |
-| LeaderAndIsr response                | `Reports`                                                      |
-| AlterPartition request               | `Reports`                                                      |
-| its response                         | empty, if it has `handovers`: the controller takes those       |
-| partitions of its response           | `Guidance`, unless that is the default                         |
-| UpdateMetadata request               | empty, or `LogsWanted`: the controller takes `Activity`        |
-| its response                         | `Activity`                                                     |
-| partitions of UpdateMetadata         | `Standing`, if there is no leader or an eligible replica       |
-| Metadata request                     | empty: the client takes `Standing`                             |
-| partitions of its response           | `Standing`, as in UpdateMetadata                               |
-| its response                         | `Isolated`, if the broker is                                   |
-| OffsetForLeaderEpoch request         | empty: the broker takes `LogSummary`                           |
-| partitions of its response           | `LogSummary`, also from a follower                             |
-| the same request without topics      | `DiskNotice`                                                   |
-| its response                         | `Duties`                                                       |
-| ElectLeaders request                 | empty: an injected fault, so the leaders do not drain          |
-| AlterPartitionReassignments request  | empty: a decommission, so no young topic is widened any more   |
-| DescribeLogDirs request              | empty: the client takes `HeldBack`                             |
-| its response                         | `HeldBack`                                                     |
-| DeleteRecords request without topics | `GiveUp`                                                       |
-| its response                         | `GivenUp`                                                      |
-| ApiVersions request                  | empty: a broker asks whom it has reached                       |
-| its response                         | `Identity`                                                     |
+docs/development/internals.md says which message carries what.
 """
 
 from __future__ import annotations
