@@ -3,12 +3,14 @@
 import asyncio
 import io
 import json
+import math
 import signal
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from uuid import UUID
 
 import duckdb
+import numpy as np
 import pandas as pd
 import polars as pl
 import pyarrow as pa
@@ -127,6 +129,12 @@ def test_a_value_that_would_change_names_its_row(cluster, topic, single_batches,
         (pd.DataFrame({"n": [datetime(2026, 1, 1, tzinfo=UTC), datetime(2026, 1, 1)]}), {}, "row 1: field n: "),
         (pd.DataFrame({"n": [pd.Timestamp(1)]}, dtype=object), {}, "row 0: field n: .*000000001"),
         (pd.DataFrame({"n": [b"a", "b"]}), {}, "row 1: field n: 'b' would become b'b'"),
+        (pd.DataFrame({"n": [{"at": [pd.Timestamp(0), pd.Timestamp(1)]}]}), {}, "row 0: field n: .*000000001"),
+        (pd.DataFrame({"n": [[b"a"], ["b"]]}), {}, "row 1: field n: 'b' would become b'b'"),
+        (pd.DataFrame({"n": [1.5, True]}), {}, "row 1: field n: True would become 1.0"),
+        (pd.DataFrame({"n": [{"a": 1.5}, {"a": False}]}), {}, "row 1: field n: False would become 0.0"),
+        (pd.DataFrame({"n": pd.Categorical([b"a", "b"])}), {}, "row 1: field n: 'b' would become b'b'"),
+        (pd.DataFrame({"a": [1, 2]}, pd.Index([1.5, True], name="n")), {}, "row 1: field n: True would"),
         (pd.DataFrame({"n": [7, 7]}).groupby("n").agg({"n": "count"}), {}, "both named 'n'"),
         (pl.DataFrame({"n": [UUID(int=1)]}), {}, "field n: the type Object"),
         (duckdb.sql("select timetz '12:00:00+02' n"), {}, "field n: the type TIME WITH TIME ZONE"),
@@ -138,6 +146,16 @@ def test_a_value_that_would_change_names_its_row(cluster, topic, single_batches,
 def test_a_frame_that_cannot_be_written_is_refused_at_once(cluster, frame, options, reason):
     with pytest.raises((TypeError, ValueError), match=reason):
         write_topic(frame, "never", cluster, **options)
+
+
+def test_the_objects_of_pandas_that_arrow_keeps_are_written(cluster):
+    objects = [{"n": [1, 2.5, math.nan], "at": pd.Timestamp(1000)}, {"n": np.array([0.5]), "is": np.True_}, math.nan]
+    write_topic(pd.DataFrame({"o": objects}), "objects", cluster)
+    assert [json.loads(each.value)["o"] for each in cluster.consume("objects")] == [
+        {"n": [1, 2.5, None], "at": "1970-01-01T00:00:00.000001", "is": None},
+        {"n": [0.5], "at": None, "is": True},
+        None,
+    ]
 
 
 def test_a_record_that_the_topic_refuses_names_its_row(cluster):

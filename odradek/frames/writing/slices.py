@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import itertools
 import re
 import sys
 from collections.abc import Iterator
 from typing import Any
 
+import numpy as np
 import pyarrow as pa
 
 _BYTES = 8 * 1024 * 1024
 _LEAST_ROWS = 256
+_COMPARED_ROWS = 10_000
+_UNMIXED = ("string", "bytes", "boolean", "integer", "floating", "decimal", "empty")
+"""What pandas calls the columns of objects that all have one such type."""
 _UNNAMED_INDEX = re.compile(r"__index_level_\d+__")
 _GARBLED = re.compile(r"(Object|UHUGEINT|BIT|TIME WITH TIME ZONE)(\[\d*\])*")
 """The types that Polars and DuckDB export as other values: an object as its address, and a time without its zone."""
@@ -54,20 +59,43 @@ def _of_pandas(frame: Any) -> pa.Table:
             raise ValueError(f"the index and a column are both named {name!r}, and differ; rename one")
     # The frame's own stream would leave out a named RangeIndex.
     table = pa.Table.from_pandas(frame, preserve_index=any(each is not None for each in frame.index.names))
-    for (name, given), column in zip(frame.items(), table.columns, strict=False):
-        # Arrow gives all objects of a column one type, even if that cuts a time or turns text into bytes.
-        if given.dtype == "object" and (pa.types.is_temporal(column.type) or column.type == pa.binary()):
-            for row, (before, after) in enumerate(zip(given, column.to_pylist(), strict=True)):
-                if after is not None and not _is_same(before, after):
-                    raise ValueError(
-                        f"row {row}: field {name}: {before!r:.80} would become {after!r:.80}; convert the column"
-                    )
+    levels = [frame.index.get_level_values(at) for at in range(table.num_columns - frame.shape[1])]
+    for name, given, column in zip(
+        table.column_names, [*(each for _, each in frame.items()), *levels], table.columns, strict=True
+    ):
+        _check_objects(name, given, column)
     return table
 
 
+def _check_objects(name: str, given: Any, column: pa.ChunkedArray) -> None:
+    """Refuse a column that has changed. Arrow gives all its objects one type, even if that cuts a time."""
+    pandas = sys.modules["pandas"]
+    objects = given.dtype.categories if given.dtype == "category" else given
+    if objects.dtype != "object" or pandas.api.types.infer_dtype(objects) in _UNMIXED:
+        return
+    pieces = (column.slice(start, _COMPARED_ROWS).to_pylist() for start in range(0, len(column), _COMPARED_ROWS))
+    for row, pair in enumerate(zip(given, itertools.chain.from_iterable(pieces), strict=True)):
+        for before, after in _changes(*pair):
+            raise ValueError(f"row {row}: field {name}: {before!r:.80} would become {after!r:.80}; convert the column")
+
+
+def _changes(before: Any, after: Any) -> Iterator[tuple[Any, Any]]:
+    """Yield the values that differ, at any depth. Arrow makes a null only of None, NaN, NaT and NA."""
+    if isinstance(after, dict):
+        for name, each in before.items() if isinstance(before, dict) else zip(after, before, strict=False):
+            yield from _changes(each, after[name]) if name in after else [(before, after)]
+    elif isinstance(after, list) and not isinstance(before, str | bytes | dict):
+        for pair in zip(before, after, strict=True):
+            yield from _changes(*pair)
+    elif after is not None and not _is_same(before, after):
+        yield before, after
+
+
 def _is_same(before: Any, after: Any) -> bool:
+    if isinstance(before, bool | np.bool_) != isinstance(after, bool):
+        return False
     try:
-        # For ==, a time in a repeated hour equals none of another zone.
-        return bool(before == after or before <= after <= before)
+        # For ==, NaN equals nothing, and a time in a repeated hour equals none of another zone.
+        return bool(before == after or (before != before and after != after) or before <= after <= before)
     except TypeError:
         return False
