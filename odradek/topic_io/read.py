@@ -30,7 +30,7 @@ _PLAIN = {"text": pa.string(), "bytes": pa.binary()}
 _CURES = {
     JsonValues: 'give the field a type in types=, where "json" takes any value; read other formats with registry=, '
     'values="text" or values="bytes"',
-    RegistryValues: 'choose a schema that fits with version=, or pass values="json" or values="bytes"',
+    RegistryValues: 'choose the fields of one schema with version=, or pass values="json" or values="bytes"',
     PlainValues: 'pass values="bytes"',
 }
 
@@ -137,7 +137,8 @@ class Read:
         if registry is not None and reader is not None:
             if self._has_types:
                 raise ValueError(f'the subject {self._subject} gives the types; omit types, or pass values="json"')
-            self._values = RegistryValues(registry, reader, self._message, self._warn)
+            on_left_out = None if self._version is None else self._warn
+            self._values = RegistryValues(registry, reader, self._message, on_left_out)
 
     def _warn(self, text: str) -> None:
         self._progress.close()

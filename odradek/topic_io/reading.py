@@ -61,9 +61,10 @@ def read_topic(
     or milliseconds since 1970. ``last`` selects that many of the newest records. ``latest=True`` gives only the latest
     row of each key, without the deleted keys.
 
-    If the registry has the ``subject`` (default: ``TOPIC-value``), the columns have the types of its ``version``
-    (default: the latest) and Protobuf ``message``. Otherwise the values are JSON objects, whose fields get the Arrow
-    types in ``types``, or types that hold their values. ``values`` forces ``"json"``, ``"text"`` or ``"bytes"``.
+    If the registry has the ``subject`` (default: ``TOPIC-value``), the columns have the types of its latest version and
+    Protobuf ``message``, and those of the fields that only the records' own versions have. ``version`` chooses the
+    fields of one version instead. Otherwise the values are JSON objects, whose fields get the Arrow types in ``types``,
+    or types that hold their values. ``values`` forces ``"json"``, ``"text"`` or ``"bytes"``.
 
     A value that does not fit raises `odradek.errors.RecordValueError`. With ``on_error="null"``, its columns are null,
     ``_kafka_error`` has the reason, and a warning gives the count. Other failures raise `ClusterError`.
@@ -75,7 +76,7 @@ def read_topic(
 def scan_topic(topic: str, cluster: str | Cluster | None = None, **options: Any) -> pa.RecordBatchReader:
     """Return the rows of `read_topic`, whose arguments it takes, as a stream that is read once in bounded memory.
 
-    Each partition keeps its order. The first 16 MiB fix the columns of JSON, and a later field does not fit.
+    Each partition keeps its order. The first 16 MiB fix the columns, and a later field does not fit.
     """
 
     def stream() -> Iterator[Any]:

@@ -199,14 +199,16 @@ def serialized(cluster, topic, serializer, schema, value):
     cluster.produce(topic, encode(value, SerializationContext(topic, MessageField.VALUE)))
 
 
-def test_a_subject_gives_the_types_and_a_removed_field_is_reported(cluster, topic):
+def test_a_subject_gives_the_types_and_a_removed_field_is_kept(cluster, topic):
     price = {"name": "price", "type": {"type": "bytes", "logicalType": "decimal", "precision": 6, "scale": 2}}
     old = {"type": "record", "name": "Order", "fields": [price, {"name": "note", "type": "string", "default": ""}]}
     serialized(cluster, topic, AvroSerializer, old, {"price": Decimal("19.90"), "note": "gift"})
     assert read_topic(topic, cluster)["price"].type == pa.decimal128(6, 2)
     serialized(cluster, topic, AvroSerializer, old | {"fields": [price]}, {"price": Decimal("100.00")})
-    with pytest.warns(TopicWarning, match=r"lacks: Order\.note;"):
-        assert pl.DataFrame(read_topic(topic, cluster))["price"].max() == 100
+    with consume_topic(topic, cluster, group=topic) as portion:
+        assert pl.DataFrame(portion.table).select("price", "note").rows() == [(Decimal("19.90"), "gift"), (100, None)]
+    with pytest.warns(TopicWarning, match="lacks: note$"):
+        assert "note" not in read_topic(topic, cluster, version=2).column_names
     assert read_topic(topic, cluster, version=1)["note"].to_pylist() == ["gift", ""]
     put(cluster, topic, 1)
     with pytest.raises(RecordValueError, match="offset 2: the value begins with byte 123"):

@@ -1,4 +1,4 @@
-"""Converts decoded JSON to a wider type, or to one that JSON lacks, such as a decimal or a time. Nothing is rounded."""
+"""Converts decoded values to a wider type, or to one that JSON lacks, such as a decimal. Nothing is rounded."""
 
 from __future__ import annotations
 
@@ -10,12 +10,14 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from odradek.frames.schemas.columnar.arrays import MISFITS, assembled, collection, integers_of, valid_of
+from odradek.frames.schemas.columnar.arrays import MISFITS, assembled, collection, items_of, valid_of
+from odradek.frames.schemas.protobuf.nanoseconds import UNJOINED, as_timestamps
 from odradek.frames.schemas.shapes import FieldError
 from odradek.schemas.exact import to_decimal
 
 Refuse = Callable[[int, str], None]
 """Takes the row of a value that does not fit, and the reason. It may raise."""
+TOO_LATE = "it appears only after the columns have been fixed"
 
 
 def converted(array: pa.Array, kind: pa.DataType, refuse: Refuse, first_row: int = 0) -> pa.Array:
@@ -41,7 +43,12 @@ def _cast(array: pa.Array, kind: pa.DataType) -> pa.Array:
         return array
     if array.null_count == len(array):
         return pa.nulls(len(array), kind)
+    if array.type == UNJOINED:
+        return as_timestamps(array, kind)
     if pa.types.is_struct(kind):
+        for name in set(array.type.names) - set(kind.names):
+            if pc.struct_field(array, [name]).null_count < len(array):
+                raise FieldError(name, TOO_LATE)
         return assembled(kind, valid_of(array), children=[_field(array, each) for each in kind])
     if pa.types.is_struct(array.type):  # objects that have all been empty
         return collection(kind, valid_of(array), np.zeros(len(array) + 1), [pa.nulls(0, pa.string())] * 2)
@@ -66,8 +73,7 @@ def _field(structs: pa.Array, field: pa.Field) -> pa.Array:
 
 
 def _collection(array: pa.Array, kind: pa.DataType) -> pa.Array:
-    offsets = integers_of(array.offsets)
-    items, offsets = array.values[offsets[0] : offsets[-1]], offsets - offsets[0]
+    offsets, items = items_of(array)
     if pa.types.is_map(kind):
         parts = [_cast(items.field(0), kind.key_type), _cast(items.field(1), kind.item_type)]
         return collection(kind, valid_of(array), offsets, parts)

@@ -9,7 +9,7 @@ from typing import Any
 
 import pyarrow as pa
 
-from odradek.frames.reading.casts import is_bytes
+from odradek.frames.reading.casts import TOO_LATE, is_bytes
 from odradek.frames.schemas.json_schema.plan import DIGITS, Target
 from odradek.frames.schemas.json_schema.readers import ArrayReader, MapReader, Reader, RecordReader
 from odradek.frames.schemas.json_schema.shapes import as_text
@@ -97,7 +97,7 @@ class _ClosedReader(RecordReader):
         found = RecordReader.__call__(self, value)
         for name in value or ():
             if name not in found:
-                raise FieldError(name, "it appears only after the columns have been fixed")
+                raise FieldError(name, TOO_LATE)
         return found
 
 

@@ -19,9 +19,9 @@ class Undeclared:
     """Compares the payloads of one writer schema with its type, `written`, and the reader's, `kind`."""
 
     def __init__(self, kind: pa.DataType, written: pa.DataType) -> None:
-        self.left_out: list[str] = []
+        self.left_out: list[tuple[str, ...]] = []
         """The paths of the properties that only the writer declares."""
-        self._node = self._closed(kind, written, "")
+        self._node = self._closed(kind, written, ())
         self._program = json_program(self._node, no_validator, None)
 
     def find(self, data: Any, spans: Int64s) -> Iterator[tuple[int, str]]:
@@ -34,18 +34,18 @@ class Undeclared:
             if (path := next(_paths(self._node, value, ""), None)) is not None:
                 yield position, path
 
-    def _closed(self, kind: pa.DataType, written: pa.DataType, prefix: str) -> Node:
+    def _closed(self, kind: pa.DataType, written: pa.DataType, prefix: tuple[str, ...]) -> Node:
         if pa.types.is_struct(kind):
             others = {each.name: each.type for each in written} if pa.types.is_struct(written) else {}
             own = {
-                each.name: self._closed(each.type, others.pop(each.name, pa.null()), f"{prefix}{each.name}.")
+                each.name: self._closed(each.type, others.pop(each.name, pa.null()), (*prefix, each.name))
                 for each in kind
             }
-            self.left_out += [prefix + name for name in others]
+            self.left_out += [(*prefix, name) for name in others]
             return {"properties": own | {name: {} for name in others}, "additionalProperties": NOTHING}
         if pa.types.is_map(kind):
             item = written.item_type if pa.types.is_map(written) else pa.null()
-            return {"additionalProperties": self._closed(kind.item_type, item, prefix)}
+            return {"additionalProperties": self._closed(kind.item_type, item, (*prefix, "value"))}
         if pa.types.is_list(kind):
             item = written.value_type if pa.types.is_list(written) else pa.null()
             return {"items": self._closed(kind.value_type, item, prefix)}

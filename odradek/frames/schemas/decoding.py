@@ -29,16 +29,23 @@ _MAX_PROGRAMS = 256
 
 
 @functools.lru_cache(maxsize=32)
-def make_decoder(place: str, reader: Schema, message: str | None, has_decimal_integers: bool = False) -> Decoder:
+def make_decoder(
+    place: str, reader: Schema, message: str | None, has_decimal_integers: bool = False, *, is_exact: bool = False
+) -> Decoder:
     """The decoder of a reader schema for records of that registry, made once in a process as it remembers what it
-    has made of writers' schemas. Raises UnsupportedSchemaError."""
+    has made of writers' schemas. Raises UnsupportedSchemaError.
+
+    One that `is_exact` keeps the enum symbols and the nanoseconds that Spark's decoders replace or cut.
+    """
     reader.check_kind(message)
     decoder: Decoder
     try:
         if reader.kind == PROTOBUF:
-            decoder = ProtobufDecoder(reader, message)
+            decoder = ProtobufDecoder(reader, message, is_exact=is_exact)
+        elif reader.kind == AVRO:
+            decoder = AvroDecoder(reader, is_exact=is_exact)
         else:
-            decoder = AvroDecoder(reader) if reader.kind == AVRO else JsonDecoder(reader, has_decimal_integers)
+            decoder = JsonDecoder(reader, has_decimal_integers)
     except RecursionError:
         raise UnsupportedSchemaError(f"schema {reader.id} is nested too deeply") from None
     except (ValueError, TypeError, OverflowError) as error:  # such as a name that is not Unicode

@@ -88,13 +88,13 @@ def _values(topic: str, form: str | None) -> Values:
     if form in _PLAIN:
         return PlainValues(_PLAIN[form])
     if form is None and (registry := optional_registry()) and (schema := subject_schema(registry, topic)):
-        return RegistryValues(registry, schema, None, warn)
+        return RegistryValues(registry, schema, None)
     return JsonValues({})
 
 
 def _write(file: BinaryIO, spool: Spool, values: Values, csv: CsvOutput | None, *, skips: bool) -> int:
     """Write the rows, and return their number."""
-    if isinstance(values, JsonValues):
+    if not isinstance(values, PlainValues):
         for batch in joined(spool.records()):  # this finds the columns, and the second pass the misfits
             values.decode(batch, lambda row, reason: None)
     rows = Rows(values, has_errors=skips)

@@ -19,6 +19,7 @@ import pyarrow as pa
 from odradek.frames.schemas.avro.column_types import column_type, single_type
 from odradek.frames.schemas.avro.plan import avro_program
 from odradek.frames.schemas.avro.resolution import Plan, left_out, resolve
+from odradek.frames.schemas.avro.values import ANY_SYMBOL
 from odradek.frames.schemas.carried import MAX_TYPES
 from odradek.frames.schemas.columnar.program import Program
 from odradek.frames.schemas.shapes import ARRAY, AS_TEXT, JSON_TEXT, MAP, RECORD, SCALAR, Branch, FieldError, Shape
@@ -45,10 +46,16 @@ class _Writer(NamedTuple):
 
 
 class AvroDecoder:
-    """Decodes Avro payloads as one reader schema. Writers' schemas are parsed once each."""
+    """Decodes Avro payloads as one reader schema. Writers' schemas are parsed once each.
 
-    def __init__(self, reader: Schema) -> None:
+    If it `is_exact`, a symbol that the reader's enum lacks stays as it was written.
+    """
+
+    def __init__(self, reader: Schema, *, is_exact: bool = False) -> None:
         parsed, named = parse_avro(reader)
+        for each in named.values():
+            if is_exact and each["type"] == "enum":
+                each[ANY_SYMBOL] = True
         self._reader = avro_type(parsed, named)
         if endless(parsed, named) is not None:
             self._reader = _without_recursion(self._reader)
@@ -89,9 +96,9 @@ class AvroDecoder:
         root, _, depth_check = remembered(self._writers, writer, self._plan)
         return avro_program(root, self._reader) if depth_check is None else None
 
-    def left_out(self, writer: Schema) -> list[str]:
-        """The fields and enum symbols of a writer that the reader lacks."""
-        return left_out(remembered(self._writers, writer, self._plan).root, self._reader)
+    def left_out(self, writer: Schema) -> list[tuple[str, ...]]:
+        """The paths of a writer's fields that the reader lacks."""
+        return list(left_out(remembered(self._writers, writer, self._plan).root, self._reader))
 
     def _plan(self, writer: Schema) -> _Writer:
         from fastavro import parse_schema

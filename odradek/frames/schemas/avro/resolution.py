@@ -10,7 +10,7 @@ function does what renaming cannot: defaults, units, promotions and errors.
 from __future__ import annotations
 
 import itertools
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from operator import itemgetter
 from typing import Any, NamedTuple, NoReturn
 
@@ -54,16 +54,24 @@ def resolve(writer: AvroType, reader: AvroType) -> Plan:
     return Plan(_defined_once(plan.schema, set()), plan.convert)
 
 
-def left_out(writer: AvroType, reader: AvroType) -> list[str]:
-    """Return the writer's fields that the reader skips, and the symbols that it replaces with an enum's default."""
-    resolver = _Resolver()
-    resolver.plan(writer, reader)
-    return resolver.left_out
+def left_out(writer: AvroType, reader: AvroType) -> Iterator[tuple[str, ...]]:
+    """Yield the path in the writer's column of each field that a finite reader skips."""
+    branches, siblings = (writer.members, writer.children) if writer.kind == "union" else ([writer], ())
+    for number, own in enumerate(branches):
+        match = best_match(own, reader.children if reader.kind == "union" else (reader,), siblings)
+        if match is None or AS_TEXT in match.attributes:
+            continue
+        prefix = [f"member{number}"] * (len(branches) > 1) + ["value"] * (own.kind == "map")
+        if own.children:
+            yield from ((*prefix, *path) for path in left_out(own.children[0], match.children[0]))
+        targets = field_targets(own, match)
+        for each in own.fields:
+            paths = left_out(each.type, targets[each.name].type) if each.name in targets else [()]
+            yield from ((*prefix, each.name, *path) for path in paths)
 
 
 class _Resolver:
     def __init__(self) -> None:
-        self.left_out: list[str] = []
         self._numbers = itertools.count()
         self._plans: dict[tuple[AvroType, AvroType], Plan] = {}
         self._unread: dict[tuple[AvroType, bool], Any] = {}
@@ -118,9 +126,6 @@ class _Resolver:
         if writer.kind in ("array", "map"):
             schema, convert = self.plan(writer.children[0], reader.children[0])
             return Plan(_collection(writer.kind, schema), None if convert is None else _each(writer.kind, convert))
-        if writer.kind == "enum" and reader.attributes.get("default") is not None:
-            replaced = set(writer.attributes["symbols"]) - set(reader.attributes["symbols"])
-            self.left_out += [f"{_unqualified(writer.name)}.{each}" for each in replaced]
         schema = reader.kind if writer.kind in ("string", "bytes") else self._unconverted(writer)
         try:
             return Plan(schema, scalar_converter(writer, reader))
@@ -136,7 +141,6 @@ class _Resolver:
         for each in writer.fields:
             target = targets.get(each.name)
             if target is None:  # Arrow ignores keys that the column does not have
-                self.left_out.append(f"{_unqualified(writer.name)}.{each.name}")
                 fields.append((next(spare), self._unconverted(each.type)))
                 continue
             schema, convert = self.plan(each.type, target.type)

@@ -13,6 +13,8 @@ from odradek.schemas.decimals import unscaled_decimal
 from odradek.schemas.exact import to_decimal, to_double, to_float
 
 Convert = Callable[[Any], Any]
+ANY_SYMBOL = "odradek.any-symbol"
+"""An attribute of a reader's enum that keeps the symbols which it lacks. Its column is text, so it can."""
 _PER_SECOND = {"millis": 10**3, "micros": 10**6, "nanos": 10**9}
 _JSON_TYPES: dict[str, tuple[type, ...]] = {
     "null": (type(None),),
@@ -73,7 +75,7 @@ def _time_unit(written: str, wanted: str) -> Convert | None:
 
 def _symbols(writer: AvroType, reader: AvroType) -> Convert | None:
     known = frozenset(reader.attributes["symbols"])
-    if known.issuperset(writer.attributes["symbols"]):
+    if ANY_SYMBOL in reader.attributes or known.issuperset(writer.attributes["symbols"]):
         return None
     default = reader.attributes.get("default")
 

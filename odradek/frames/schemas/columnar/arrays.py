@@ -51,6 +51,12 @@ def integers_of(array: pa.Array) -> Int64s:
     return np.frombuffer(wide.buffers()[1] or b"", np.int64, len(wide), 8 * wide.offset)
 
 
+def items_of(array: pa.Array) -> tuple[Int64s, pa.Array]:
+    """The offsets of lists or maps, from 0, and their items or entries."""
+    offsets = integers_of(array.offsets)
+    return offsets - offsets[0], array.values[offsets[0] : offsets[-1]]
+
+
 def assembled(
     kind: pa.DataType, valid: Mask, buffers: Sequence[Any] = (), children: Sequence[pa.Array] | None = None
 ) -> pa.Array:

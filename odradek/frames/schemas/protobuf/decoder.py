@@ -10,16 +10,19 @@ from __future__ import annotations
 
 import datetime
 import functools
+import itertools
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
+import numpy as np
 import pyarrow as pa
 
 from odradek.frames.schemas.carried import MAX_TYPES
+from odradek.frames.schemas.columnar.arrays import collection
 from odradek.frames.schemas.columnar.program import Program
 from odradek.frames.schemas.protobuf.decimals import decimal_converter, decimal_type, is_decimal
-from odradek.frames.schemas.protobuf.nanoseconds import ARE_CUT
+from odradek.frames.schemas.protobuf.nanoseconds import UNJOINED
 from odradek.frames.schemas.protobuf.plan import has_default, protobuf_program
 from odradek.frames.schemas.shapes import ARRAY, JSON_TEXT, MAP, RECORD, SCALAR, Branch, FieldError, Shape
 from odradek.schemas.cache import remembered
@@ -31,6 +34,7 @@ from odradek.schemas.protobuf.values import message_to_json
 from odradek.schemas.registry.client import Schema
 
 _UINT64 = pa.decimal128(20, 0)
+_MICROSECONDS = pa.timestamp("us", tz="UTC")
 _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 _WRAPPED = "BoolValue BytesValue DoubleValue FloatValue Int32Value Int64Value StringValue UInt32Value UInt64Value"
 WRAPPERS = {f"google.protobuf.{name}" for name in _WRAPPED.split()}
@@ -47,18 +51,21 @@ class _Writer(NamedTuple):
 
 
 class ProtobufDecoder:
-    """Decodes payloads as one message of the reader schema: the one with that full name, or the file's first."""
+    """Decodes payloads as one message of the reader schema: the one with that full name, or the file's first.
 
-    def __init__(self, reader: Schema, message: str | None = None) -> None:
+    If it `is_exact`, the timestamps in its arrays have the type `UNJOINED`.
+    """
+
+    def __init__(self, reader: Schema, message: str | None = None, *, is_exact: bool = False) -> None:
         found = compile_schema(reader)
         message = chosen_message(reader, found, message)
         from google.protobuf import message_factory
 
-        self._name = message
+        self.message = message
         self._class = message_factory.GetMessageClass(found.pool.FindMessageTypeByName(message))
         if _expanded_types(self._class.DESCRIPTOR) > MAX_TYPES:
             raise UnsupportedSchemaError(f"schema {reader.id} expands to more than {MAX_TYPES} types")
-        self.arrow_type = _message_type(self._class.DESCRIPTOR)
+        self.arrow_type = _message_type(self._class.DESCRIPTOR, UNJOINED if is_exact else _MICROSECONDS)
         self._as_dict = _message_converter(self._class.DESCRIPTOR)
         self._writers: dict[int, _Writer] = {}
 
@@ -70,8 +77,8 @@ class ProtobufDecoder:
         except FrameError as error:
             raise RecordError(f"schema {writer.id}: {error}") from None
         name = paths.get(path)
-        if name != self._name:
-            raise RecordError(f"schema {writer.id}: the record is a {name or f'message {path}'}, not a {self._name}")
+        if name != self.message:
+            raise RecordError(f"schema {writer.id}: the record is a {name or f'message {path}'}, not a {self.message}")
         try:
             message = self._class.FromString(payload[at:])
             if own_class is not None:
@@ -100,28 +107,20 @@ class ProtobufDecoder:
         names, own_class = remembered(self._writers, writer, self._writer)
         if own_class is not None:
             return None
-        paths = [path for path, name in names.items() if name == self._name]
+        paths = [path for path, name in names.items() if name == self.message]
         prefixes = [*map(path_bytes, paths), *[_FIRST_MESSAGE] * ((0,) in paths)]
         return protobuf_program(self._class.DESCRIPTOR, self.arrow_type, prefixes, _converter, WRAPPERS)
 
-    def left_out(self, writer: Schema) -> list[str]:
-        """The fields of a writer that has the reader's message, whose numbers the reader lacks or uses for others."""
-        root = compile_schema(writer).pool.FindMessageTypeByName(self._name), self._class.DESCRIPTOR
-        inner = ((one.message_type, other.message_type) for one, other in reachable_fields([root]))
-        return [
-            f"{written.name}.{each.name}"
-            for written, read in (root, *filter(all, inner))
-            for each in written.fields
-            if (own := read.fields_by_number.get(each.number)) is None
-            or (own.name != each.name and own.type != each.type)
-        ]
+    def left_out(self, writer: Schema) -> list[tuple[str, ...]]:
+        """The paths of the fields that the reader lacks, for a writer that has the reader's message."""
+        return list(_left_out(compile_schema(writer).pool.FindMessageTypeByName(self.message), self._class.DESCRIPTOR))
 
     def _writer(self, schema: Schema) -> _Writer:
         from google.protobuf import message_factory
 
         file = compile_schema(schema)
         paths = messages_by_path(schema, file)
-        own = file.pool.FindMessageTypeByName(self._name) if self._name in paths.values() else None
+        own = file.pool.FindMessageTypeByName(self.message) if self.message in paths.values() else None
         is_lossy = own is not None and _may_change_values(own, self._class.DESCRIPTOR)
         return _Writer(paths, message_factory.GetMessageClass(own) if is_lossy else None)
 
@@ -163,15 +162,15 @@ def _field_shape(field: Any) -> Shape:
     return Shape((Branch(ARRAY, item=single),)) if field.is_repeated else single
 
 
-def _message_type(message: Any) -> pa.DataType:
-    return pa.struct([pa.field(each.name, _field_type(each)) for each in message.fields])
+def _message_type(message: Any, timestamp: pa.DataType) -> pa.DataType:
+    return pa.struct([pa.field(each.name, _field_type(each, timestamp)) for each in message.fields])
 
 
-def _field_type(field: Any) -> pa.DataType:
+def _field_type(field: Any, timestamp: pa.DataType) -> pa.DataType:
     if is_map(field):
         key, value = field.message_type.fields
-        return pa.map_(_single_type(key), _single_type(value))
-    single = _single_type(field)
+        return pa.map_(_single_type(key), _single_type(value, timestamp))
+    single = _single_type(field, timestamp)
     return pa.list_(single) if field.is_repeated else single
 
 
@@ -179,7 +178,7 @@ def is_map(field: Any) -> bool:
     return field.message_type is not None and field.message_type.GetOptions().map_entry
 
 
-def _single_type(field: Any) -> pa.DataType:
+def _single_type(field: Any, timestamp: pa.DataType = _MICROSECONDS) -> pa.DataType:
     kinds = {
         field.CPPTYPE_INT32: pa.int32(),
         field.CPPTYPE_INT64: pa.int64(),
@@ -199,10 +198,10 @@ def _single_type(field: Any) -> pa.DataType:
         return decimal_type(field)
     name = field.message_type.full_name
     if name == TIMESTAMP:
-        return pa.timestamp("us", tz="UTC")
+        return timestamp
     if name in WRAPPERS:
         return _single_type(field.message_type.fields[0])
-    return _message_type(field.message_type)
+    return _message_type(field.message_type, timestamp)
 
 
 def _messages(message: Any, values: list[Any], type_: pa.DataType) -> pa.Array:
@@ -221,22 +220,27 @@ def _messages(message: Any, values: list[Any], type_: pa.DataType) -> pa.Array:
 
 def _column(field: Any, values: list[Any], type_: pa.DataType) -> pa.Array:
     name = field.name
+    if not field.is_repeated:
+        is_optional = field.has_presence and not has_default(field)
+        found = [None if m is None or (is_optional and not m.HasField(name)) else getattr(m, name) for m in values]
+        return _singles(field, found, type_)
+    groups = [{} if m is None else getattr(m, name) for m in values]
+    items = list(itertools.chain.from_iterable(groups))
     if is_map(field):
         key, value = field.message_type.fields
-        one = _converter(key), _converter(value)
-        return pa.array(
-            [None if m is None else [(one[0](k), one[1](v)) for k, v in getattr(m, name).items()] for m in values],
-            type_,
-        )
+        contents = [group[each] for group in groups for each in group]
+        parts = [_singles(key, items, type_.key_type), _singles(value, contents, type_.item_type)]
+    else:
+        parts = [_singles(field, items, type_.value_type)]
+    valid = np.array([m is not None for m in values], np.bool_)
+    return collection(type_, valid, np.cumsum([0, *map(len, groups)]), parts)
+
+
+def _singles(field: Any, values: list[Any], type_: pa.DataType) -> pa.Array:
+    if pa.types.is_struct(type_):
+        return _messages(field.message_type, values, type_)
     convert = _converter(field)
-    if field.is_repeated:
-        return pa.array([None if m is None else [convert(each) for each in getattr(m, name)] for m in values], type_)
-    if not field.has_presence or has_default(field):
-        return pa.array([None if m is None else convert(getattr(m, name)) for m in values], type_)
-    present = [None if m is None or not m.HasField(name) else getattr(m, name) for m in values]
-    if field.message_type is not None and pa.types.is_struct(type_):
-        return _messages(field.message_type, present, type_)
-    return pa.array([None if each is None else convert(each) for each in present], type_)
+    return pa.array([None if each is None else convert(each) for each in values], type_)
 
 
 def _converter(field: Any) -> Callable[[Any], Any]:
@@ -260,8 +264,6 @@ def _converter(field: Any) -> Callable[[Any], Any]:
 def _timestamp(value: Any) -> datetime.datetime:
     if not 0 <= value.nanos < 10**9:
         raise ValueError(f"a timestamp cannot have {value.nanos} nanoseconds")
-    if value.nanos % 1000:
-        ARE_CUT.set(True)
     return _EPOCH + datetime.timedelta(seconds=value.seconds, microseconds=value.nanos // 1000)
 
 
@@ -303,6 +305,27 @@ def _plain(field: Any) -> Callable[[Any], Any]:
     if field.has_presence and not has_default(field):
         return lambda message: convert(getattr(message, field.name)) if message.HasField(field.name) else None
     return lambda message: convert(getattr(message, field.name))
+
+
+def _left_out(written: Any, read: Any) -> Iterator[tuple[str, ...]]:
+    """Yield the paths for two descriptors of messages. A field that is JSON text counts as a whole."""
+    for each in written.fields:
+        if _lacks(read, each):
+            yield (each.name,)
+        elif each.message_type and (own := read.fields_by_number[each.number]).message_type:
+            root = each.message_type, own.message_type
+            if not (is_json(each) or is_json(own)):
+                yield from ((each.name, *path) for path in _left_out(*root))
+                continue
+            inner = ((one.message_type, other.message_type) for one, other in reachable_fields([root]))
+            if any(_lacks(other, field) for one, other in (root, *filter(all, inner)) for field in one.fields):
+                yield (each.name,)
+
+
+def _lacks(message: Any, field: Any) -> bool:
+    """Whether a message lacks the number of another version's field, or uses it for another field."""
+    own = message.fields_by_number.get(field.number)
+    return own is None or (own.name != field.name and own.type != field.type)
 
 
 def _may_change_values(writer: Any, reader: Any) -> bool:

@@ -14,7 +14,7 @@ from odradek.frames.schemas.columnar import nodes as ops
 from odradek.frames.schemas.columnar.nodes import RECORDS, UNKEPT, Nodes, NoProgramError
 from odradek.frames.schemas.columnar.payload_loops import ProtobufLoop
 from odradek.frames.schemas.columnar.program import Build, Cells, Program
-from odradek.frames.schemas.protobuf.nanoseconds import ARE_CUT
+from odradek.frames.schemas.protobuf.nanoseconds import SECONDS
 
 # By the numbers of `FieldDescriptorProto.Type`.
 _DOUBLE, _FLOAT, _UINT64, _FIXED64, _FIXED32, _STRING, _GROUP, _MESSAGE, _BYTES = 1, 2, 4, 6, 7, 9, 10, 11, 12
@@ -27,8 +27,7 @@ _OPS = {
     _MESSAGE: ops.RECORD,
     _GROUP: ops.GROUP,
 }
-_FIRST_SECOND, _LAST_SECOND = -62_135_596_800, 253_402_300_799
-"""Of the years 1 to 9999."""
+_FIRST_SECOND, _LAST_SECOND = SECONDS["us"]
 
 Converter = Callable[[Any], Callable[[Any], Any]]
 
@@ -197,8 +196,6 @@ def _timestamps(node: int, *parts: Build, kind: pa.DataType) -> Build:
     def build(cells: Cells) -> pa.Array:
         seconds, nanos = (arrays.integers_of(each(cells)) for each in parts)
         arrays.refuse((seconds < _FIRST_SECOND) | (seconds > _LAST_SECOND) | (nanos < 0) | (nanos >= 10**9))
-        if (nanos % 1000).any():
-            ARE_CUT.set(True)
         return arrays.numbers(kind, cells.written(node), seconds * 10**6 + nanos // 1000)
 
     return build
