@@ -10,11 +10,11 @@ import base64
 import csv
 import io
 import itertools
-import json
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from json.encoder import encode_basestring as _quoted
 from typing import BinaryIO
 
 from odradek.cli.records.produce_input import MAX_LINE_BYTES, BadLine, Encode, Parsed, encoded
@@ -25,6 +25,7 @@ from odradek.reporting.plurals import first_few
 
 _DELIMITERS = ",;\t|"
 _SAMPLE_LINES = 100
+_BLOCK_ROWS = 256
 _NOT_TEXT = re.compile("[\0\udc80-\udcff]")
 _DECLARATION = re.compile(r'"?sep=(.)"?\s*')
 _LITERAL = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:e[+-]?[0-9]+)?|true|false")
@@ -41,8 +42,8 @@ _EXACT_DIGITS = 15
 """A double keeps any number of so many digits."""
 _BASE64 = re.compile(r'\{"base64": "((?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?)"\}')
 _SWAPPED_MARKS = str.maketrans(",.", ".,")
+_ONES = str.maketrans("23456789", "11111111")
 _TITLE = "if a title is above the header, remove it or add --header-line"
-_quoted = json.JSONEncoder(ensure_ascii=False).encode
 
 
 class BadFile(Exception):
@@ -80,13 +81,18 @@ class CsvInput:
         if self.key_column not in (None, *names):
             raise BadFile(first, f"has no column {self.key_column!r} for --key-field; it has {first_few(names, 30)}")
         last = first
-        for last, cells in rows:
+        for lines, cells in _blocks(rows):
+            last = lines[-1]
             for at, name, kinds in columns:
-                if cell := cells[at]:
-                    if (kind := self._kind(cell)) not in kinds:
-                        examples[name, kind] = last, cell
-                    kinds[kind] += 1
-        for (name, kind), (line, cell) in examples.items():
+                if name not in self.is_text and 2 * kinds["text"] > max(kinds.total(), _BLOCK_ROWS):
+                    continue  # it is plainly text
+                shapes = _shapes(cells[at])
+                for shape, count in Counter(filter(None, shapes)).items():
+                    if (kind := self._kind(shape)) not in kinds:
+                        row = shapes.index(shape)
+                        examples[name, kind] = lines[row], cells[at][row]
+                    kinds[kind] += count
+        for (name, kind), (line, cell) in sorted(examples.items(), key=lambda each: each[1][0]):
             kinds, found = self.kinds[name], f"has {cell[:40]!r} in column {name!r}"
             if ("text" not in kinds or name in self.is_text) and (doubt := self._doubt(kind, name, delimiter)):
                 raise BadFile(line, f"{found}, {doubt}, or add --text-column to keep it as text")
@@ -107,25 +113,40 @@ class CsvInput:
         `key_column` does not.
         """
         _, names, _, rows = self._table(file)
-        writers = [self._literal if name not in ALL and self._is_literal(name) else _quoted for name in names]
-        columns = [(at, _quoted(name) + ":", writers[at]) for at, name in enumerate(names) if name not in ALL]
-        own, tombstone = (names.index(each) if each in names else None for each in (KEY, TOMBSTONE))
-        chosen = None if self.key_column is None or self.key_column == KEY else names.index(self.key_column)
-        for line, cells in rows:
-            try:
-                if chosen is None or not cells[chosen]:
-                    key = None if own is None else _key(cells[own])
-                elif (text := writers[chosen](cells[chosen]))[0] == '"' and self.encode_key is None:
-                    key = cells[chosen].encode()
-                else:
-                    key = encoded(text.encode(), self.encode_key, "key", _number)
-                value = None
-                if tombstone is None or cells[tombstone].lower() != "true":
-                    members = [head + (write(cells[at]) if cells[at] else "null") for at, head, write in columns]
-                    value = encoded(f"{{{','.join(members)}}}".encode(), self.encode_value, "value", _number)
-            except BadLine as error:
-                raise BadFile(line, str(error)) from None
-            yield line, (key, value, (), None, None)
+        fields = [name for name in names if name not in ALL]
+        form = "%s{" + ",".join(_quoted(name).replace("%", "%%") + ":%s" for name in fields) + "}"
+        chosen = "" if self.key_column in (None, KEY) else self.key_column
+        for lines, block in _blocks(rows):
+            blanks: Sequence[str] = [""] * len(lines)
+            cells = dict.fromkeys(("", KEY, TOMBSTONE), blanks) | dict(zip(names, block, strict=True))
+            texts = {name: self._written(name, cells[name]) for name in {*fields, chosen}}
+            values = map(form.__mod__, zip(blanks, *map(texts.get, fields), strict=True))
+            for line, cell, text, own, tombstone, members in zip(
+                lines, cells[chosen], texts[chosen], cells[KEY], cells[TOMBSTONE], values, strict=True
+            ):
+                try:
+                    if not cell:
+                        key = _key(own)
+                    elif self.encode_key is None:
+                        key = (cell if text[0] == '"' else text).encode()
+                    else:
+                        key = encoded(text.encode(), self.encode_key, "key", _number)
+                    value = None
+                    if tombstone.lower() != "true":
+                        value = encoded(members.encode(), self.encode_value, "value", _number)
+                except BadLine as error:
+                    raise BadFile(line, str(error)) from None
+                yield line, (key, value, (), None, None)
+
+    def _written(self, name: str, cells: Sequence[str]) -> list[str]:
+        """A column's cells as JSON."""
+        if name in ("", *ALL) or not self._is_literal(name):
+            return [_quoted(each) if each else "null" for each in cells]
+        texts = map(str.strip, self._normalized("\0".join(cells)).split("\0"))
+        return [
+            text if _LITERAL.fullmatch(text) else _quoted(cell) if cell else "null"
+            for cell, text in zip(cells, texts, strict=True)
+        ]
 
     def _normalized(self, cell: str) -> str:
         """A number or a boolean as JSON spells it."""
@@ -162,9 +183,6 @@ class CsvInput:
         allowed = ({"boolean"}, {"integer", "long"}, {"integer", "fraction", "thousands"})
         return not self.is_text.get(name, not any(self.kinds[name].keys() <= each for each in allowed))
 
-    def _literal(self, cell: str) -> str:
-        return text if _LITERAL.fullmatch(text := self._normalized(cell)) else _quoted(cell)
-
     def _table(self, file: BinaryIO) -> tuple[int, list[str], str, Iterator[tuple[int, list[str]]]]:
         """The header's line, its names, the delimiter, and the rows with their lines. Empty columns are left out."""
         skipped = (self.header_line or 1) - 1
@@ -183,6 +201,19 @@ class CsvInput:
         if twice := [name for name, count in Counter(names).items() if name and count > 1]:
             raise BadFile(first, f"names the column {twice[0]!r} twice; rename one, or add a header if this is data")
         return first, list(filter(None, names)), delimiter, _named_cells(rows, first, names, delimiter)
+
+
+def _blocks(rows: Iterator[tuple[int, list[str]]]) -> Iterator[tuple[Sequence[int], list[Sequence[str]]]]:
+    """Some rows at a time, as their lines and the cells of each column. No cell has a NUL."""
+    while block := list(itertools.islice(rows, _BLOCK_ROWS)):
+        lines, cells = zip(*block, strict=True)
+        yield lines, list(zip(*cells, strict=True))
+
+
+def _shapes(cells: Sequence[str]) -> Sequence[str]:
+    """Texts of the same kinds as the cells, but with few distinct ones. Only a long number's kind needs its digits."""
+    is_short = max(map(len, cells)) <= _EXACT_DIGITS
+    return "\0".join(cells).translate(_ONES).split("\0") if is_short else cells
 
 
 def _number(text: str) -> float:
@@ -223,7 +254,7 @@ def _rows(lines: Iterable[str], before: int, delimiter: str, *, is_spaced: bool)
     reader, line = csv.reader(lines, delimiter=delimiter, skipinitialspace=is_spaced, strict=True), before + 1
     try:
         for cells in reader:
-            if any(map(str.strip, cells)):
+            if "".join(cells).strip():
                 yield line, cells
             line = before + reader.line_num + 1
     except csv.Error as error:
@@ -259,6 +290,9 @@ def _named_cells(
     """Check the rows against the header, and drop the empty cells of columns without a name."""
     width, is_named = max(index for index, name in enumerate(names) if name) + 1, all(names)
     for line, cells in rows:
+        if is_named and len(cells) == width and cells[-1] != names[-1]:  # as nearly all are
+            yield line, cells
+            continue
         if len(cells) < width or any(cells[len(names) :]):
             raise BadFile(
                 line,

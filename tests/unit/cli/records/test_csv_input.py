@@ -39,6 +39,14 @@ def test_the_same_records(content, options):
     assert read(content, **options) == RECORDS
 
 
+def test_a_late_cell_decides_its_column_and_is_named():
+    warnings = []
+    rows = "".join(f"{n},{n}.5,x\n" for n in range(2000))
+    records = read(f"100%,%s,note\n{rows}total,7,x\n", warn=warnings.append)
+    assert (len(records), records[1999]) == (2001, '{"100%":"1999","%s":1999.5,"note":"x"}')
+    assert warnings == ["line 2002 has 'total' in column '100%', so all cells of that column are sent as text"]
+
+
 @pytest.mark.parametrize(
     ("content", "line", "cause"),
     [
