@@ -4,7 +4,7 @@
 
 A million orders of seven fields lie in six partitions of one broker. The variations have nested values, 1,000
 partitions, 100 records, and ten times as many. The loops use orjson or `json.loads`, fastavro and protobuf;
-`read_ndjson` hands the joined values to Polars. A scan only counts its rows.
+`read_ndjson` hands the joined values to Polars. A scan only counts its rows. The loops leave out the largest size.
 
 Each trial is a new process. Its time leaves out the imports, and its peak resident size includes them and the frame.
 """
@@ -30,8 +30,8 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.timer.polling import wait_until
 
 RECORDS = 1_000_000
-_MOST_PYTHON_ROWS = 2_000_000
-"""A list of more rows takes several GB."""
+_MOST_LOOPED = 2_000_000
+"""For more records, a loop takes minutes and several GB."""
 
 
 class Variation(NamedTuple):
@@ -53,12 +53,12 @@ class Bench:
             (folder / "subjects.json").write_text(json.dumps({f"{folder.name}-value": [1]}))
 
     def measure(self, comparison: Comparison, name: str, rounds: int) -> None:
-        """Alternate the ways of writing, and then those of reading the topic that the loop has written last."""
+        """Alternate the ways of writing, and then those of reading the topic that was written last."""
         trial = self._trial
-        reads = {"odradek": "read_topic", "scan": "scan_topic"}
-        reads |= {"loop": "consume"} if trial.records <= _MOST_PYTHON_ROWS else {}
-        reads |= {"read_ndjson": "read_ndjson"} if trial.format == "JSON" else {}
-        writes = {"odradek": "write_topic", "loop": "produce"}
+        writes, reads = {"odradek": "write_topic"}, {"odradek": "read_topic", "scan": "scan_topic"}
+        if trial.records <= _MOST_LOOPED:
+            writes["loop"], reads["loop"] = "produce", "consume"
+            reads |= {"read_ndjson": "read_ndjson"} if trial.format == "JSON" else {}
         self._broker.create_topic(trial.topic, trial.partitions)
         for verb, ways, run in (("write", writes, self._write), ("read", reads, self._run)):
             samples: dict[str, list[Found]] = {target: [] for target in ways}
