@@ -6,6 +6,7 @@ import contextlib
 from collections.abc import Callable, Generator, Iterator
 from typing import cast
 
+import numpy as np
 import pyarrow as pa
 
 from odradek.cli.records.consuming.overrun import Overrun
@@ -15,9 +16,9 @@ from odradek.client.batches import fetched
 from odradek.client.errors import CommandError
 from odradek.client.fetcher import Fetcher, FetchSettings
 from odradek.client.offsets import EARLIEST, maybe_remote
-from odradek.frames.reading.raw import raw_records, where
+from odradek.frames.reading.raw import raw_records
 from odradek.frames.records.decoder import next_offset_after
-from odradek.frames.schemas.columnar.arrays import integers_of, valid_of
+from odradek.frames.schemas.columnar.arrays import integers_of, valid_of, where
 from odradek.log.records.batch import Buffer
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -124,4 +125,4 @@ class Fetching:
             return batch
         times, is_held = integers_of(batch["timestamp"]) // 1000, valid_of(batch["timestamp"])
         times[~is_held] = 2**63 - 1  # it is too late for the column
-        return where(batch, (since is None or times >= since) & (until is None or times < until))
+        return where(batch, np.logical_and(since is None or times >= since, until is None or times < until))

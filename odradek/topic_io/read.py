@@ -17,7 +17,7 @@ from odradek.cluster import Cluster
 from odradek.errors import RecordValueError
 from odradek.frames.reading.json_values import JsonValues
 from odradek.frames.reading.rows import MisfitError, Rows
-from odradek.frames.reading.values import PlainValues, RegistryValues, Values, subject_schema
+from odradek.frames.reading.values import PLAIN, PlainValues, RegistryValues, Values, subject_schema
 from odradek.frames.record_columns import ERROR, PREFIX
 from odradek.log.topic_partition import TopicPartition
 from odradek.reporting.plurals import counted
@@ -26,7 +26,6 @@ from odradek.topic_io.access import Access, Config, warn
 from odradek.topic_io.fetching import Fetching
 from odradek.topic_io.progress import Progress
 
-_PLAIN = {"text": pa.string(), "bytes": pa.binary()}
 _CURES = {
     JsonValues: 'give the field a type in types=, where "json" takes any value; read other formats with registry=, '
     'values="text" or values="bytes"',
@@ -63,19 +62,19 @@ class Read:
     ) -> None:
         if not isinstance(topic, str):
             raise TypeError(f"topic must be the name of one topic, not a {type(topic).__name__}")
-        if values not in (None, "json", *_PLAIN):
+        if values not in (None, "json", *PLAIN):
             raise ValueError(f"values is {values!r}; expected 'json', 'text' or 'bytes'")
         if on_error not in ("fail", "null"):
             raise ValueError(f"on_error is {on_error!r}; expected 'fail' or 'null'")
         self._is_schema_chosen = (subject, version, message) != (None, None, None)
-        if (types is not None and values in _PLAIN) or (self._is_schema_chosen and (values or types is not None)):
+        if (types is not None and values in PLAIN) or (self._is_schema_chosen and (values or types is not None)):
             raise ValueError("types is only for JSON, and subject, version and message are only for a registry")
         self.wanted, self.is_latest = _range(since, until, last), latest
         self._topic, self._format, self._has_errors = topic, values, on_error == "null"
         self._numbers: Any = [partitions] if isinstance(partitions, Integral) else partitions
         self._subject, self._version, self._message = subject or f"{topic}-value", version, message
         self._has_types = types is not None
-        self._values: Values = PlainValues(_PLAIN[values]) if values in _PLAIN else JsonValues(_types(types or {}))
+        self._values: Values = PLAIN[values] if values in PLAIN else JsonValues(_types(types or {}))
         self._access, self._stack = Access(cluster, config, profile, registry), contextlib.ExitStack()
         with self._access.reported():
             self.client = self._stack.enter_context(self._access.client())

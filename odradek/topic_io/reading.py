@@ -79,36 +79,25 @@ def scan_topic(topic: str, cluster: str | Cluster | None = None, **options: Any)
     Each partition keeps its order. The first 16 MiB fix the columns, and a later field does not fit.
     """
 
+    failures: list[BaseException] = []
+
     def stream() -> Iterator[Any]:
-        with contextlib.closing(Read(topic, cluster, **options)) as read, read.reported():
-            schema, batches = read.rows(_selected(read), SAMPLE_BYTES)
-            yield schema
-            yield from batches
+        try:
+            with contextlib.closing(Read(topic, cluster, **options)) as read, read.reported():
+                schema, batches = read.rows(_selected(read), SAMPLE_BYTES)
+                yield schema
+                yield from batches
+        except BaseException as error:
+            failures.append(error)
+            raise
+
+    def fail_again() -> None:
+        """After its failure, a generator would seem to have ended well."""
+        if failures:
+            raise failures[0]
 
     items = stream()  # it has begun by the time of the return, so a reader that is dropped closes the connections
-    return pa.RecordBatchReader.from_batches(next(items), _Failing(items))
-
-
-class _Failing:
-    """Repeats an iterator's failure, after which a generator would seem to have ended well."""
-
-    def __init__(self, batches: Iterator[pa.RecordBatch]) -> None:
-        self._batches = batches
-        self._failure: BaseException | None = None
-
-    def __iter__(self) -> _Failing:
-        return self
-
-    def __next__(self) -> pa.RecordBatch:
-        if self._failure is not None:
-            raise self._failure
-        try:
-            return next(self._batches)
-        except StopIteration:
-            raise
-        except BaseException as error:
-            self._failure = error
-            raise
+    return pa.RecordBatchReader.from_batches(next(items), itertools.chain(items, iter(fail_again, None)))
 
 
 @dataclass(frozen=True)

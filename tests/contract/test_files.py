@@ -1,5 +1,6 @@
 """``odradek produce`` reads CSV and Parquet, and ``consume`` writes them."""
 
+import base64
 import contextlib
 import csv
 import json
@@ -134,6 +135,19 @@ def test_the_decimals_of_a_schema_follow_the_decimal_mark(cluster, tmp_path):
     assert "separators of thousands" in sent("1.000").err
     assert (sent("19,90", "12345678901234,56").code, to_file(cluster, topic, path, *registry).code) == (0, 0)
     assert pq.read_table(path)["price"].to_pylist() == [Decimal("19.90"), Decimal("12345678901234.56")]
+
+
+def test_a_file_keeps_a_removed_field_and_nanoseconds(cluster, tmp_path):
+    topic, path, registry = cluster.create_topic(), tmp_path / "a.csv", ("--schema-registry", str(tmp_path))
+    head = 'syntax = "proto3"; import "google/protobuf/timestamp.proto"; message M { google.protobuf.Timestamp at = 1;'
+    (tmp_path / "1.proto").write_text(head + " string note = 2; }")
+    (tmp_path / "2.proto").write_text(head + " }")
+    (tmp_path / "subjects.json").write_text(json.dumps({f"{topic}-value": [1, 2]}))
+    old = base64.b64encode(b"\0\0\0\0\1\0\x0a\3\x10\xe9\7\x12\1x").decode()  # 1,001 ns and "x"
+    assert produce_json(cluster, topic, [{"value": {"base64": old}}]).code == 0
+    assert to_file(cluster, topic, path, *registry).code == 0
+    (row,) = csv.DictReader(path.read_text("utf-8-sig").splitlines())
+    assert (row["at"], row["note"]) == ("1970-01-01T00:00:00.000001001Z", "x")
 
 
 def test_a_late_field_gets_its_column_and_the_selection_applies(cluster, tmp_path):

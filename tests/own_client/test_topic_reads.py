@@ -27,6 +27,7 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from odradek import Cluster, ClusterError, consume_topic, read_topic, scan_topic
 from odradek.errors import RecordValueError, TopicWarning
 from odradek.frames.reading import raw
+from odradek.frames.records import spread
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.topic_io import fetching, progress, reading
 from tests.support.cluster import python_environment
@@ -53,7 +54,7 @@ def topic(cluster, request):
 def small_pieces(monkeypatch):
     """Each batch is fetched and decoded by itself, and the first fixes the columns of a scan."""
     monkeypatch.setattr(fetching, "_SETTINGS", fetching._SETTINGS._replace(partition_bytes=1, response_bytes=1))
-    monkeypatch.setattr(raw, "_JOINED_BYTES", 1)
+    monkeypatch.setattr(spread, "GATHER_BATCHES", 1)
     monkeypatch.setattr(raw, "_UNCOMPACTED_BYTES", 1)
     monkeypatch.setattr(reading, "SAMPLE_BYTES", 1)
 

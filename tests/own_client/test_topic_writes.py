@@ -5,6 +5,8 @@ import io
 import json
 import math
 import signal
+import subprocess
+import sys
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from uuid import UUID
@@ -156,6 +158,28 @@ def test_the_objects_of_pandas_that_arrow_keeps_are_written(cluster):
         {"n": [0.5], "at": None, "is": True},
         None,
     ]
+
+
+WITHOUT_PANDAS = """
+import datetime, decimal, json, sys, odradek, polars
+row = {"id": 1, "paid": True, "price": decimal.Decimal("1.50"), "at": datetime.datetime.now(datetime.UTC)}
+frame = polars.DataFrame([row | {"note": 'a "b"', "lines": [{"weight": 2.0}]}, row | {"note": None, "lines": []}])
+cluster, config, registry = json.loads(sys.argv[1])
+for topic in ("plain", "avro"):
+    options = {"register": True, "format": topic} if topic != "plain" else {}
+    odradek.write_topic(frame, topic, cluster, key="id", config=config, registry=registry, **options)
+    odradek.write_topic(odradek.read_topic(topic, cluster, config=config, values="bytes"), "raw", cluster,
+                        config=config, values="bytes", timestamp="_kafka_timestamp")
+    assert "pandas" not in sys.modules, topic
+"""
+
+
+def test_a_write_does_not_import_pandas(cluster):
+    """Many of pyarrow's conversions do, which takes longer than writing 100,000 rows."""
+    login = dict(cluster.schema_registry.client_config)
+    registry = login.pop("url")
+    access = [cluster.bootstrap_servers, cluster.client_config | login, registry]
+    subprocess.run([sys.executable, "-c", WITHOUT_PANDAS, json.dumps(access)], check=True)
 
 
 def test_a_record_that_the_topic_refuses_names_its_row(cluster):

@@ -124,9 +124,10 @@ class JsonValues:
 def _objects(column: pa.Array) -> tuple[Any, Int64s]:
     """Return the bytes and spans of the values, without the schema id that a registry's serializer puts before JSON."""
     data, spans = spans_of(column)
+    firsts = data.take(spans[:, 0], mode="clip") if len(data) else data
     for first, size in HEAD_SIZES.items():
-        rows = np.flatnonzero(spans[:, 1] - spans[:, 0] > size)
-        rows = rows[data[spans[rows, 0]] == first]
+        rows = np.flatnonzero(firsts == first)
+        rows = rows[spans[rows, 1] - spans[rows, 0] > size]
         spans[rows[data[spans[rows, 0] + size] == ord("{")], 0] += size
     return data, spans
 

@@ -11,13 +11,12 @@ import pyarrow as pa
 from odradek.client.errors import CommandError
 from odradek.frames.records.columns import Int64s, arrow_schema
 from odradek.frames.records.decoder import CorruptBatchError, Decoder
-from odradek.frames.schemas.columnar.arrays import integers_of, numbers, valid_of
+from odradek.frames.schemas.columnar.arrays import integers_of, valid_of, where
 from odradek.frames.schemas.framing import spans_of
 from odradek.log.topic_partition import TopicPartition
 
 _COLUMNS = ("topic", "partition", "offset", "timestamp", "key", "headers", "value")
 RAW = arrow_schema(_COLUMNS)
-_JOINED_BYTES = 1 << 20
 _UNCOMPACTED_BYTES = 64 << 20
 
 
@@ -34,22 +33,6 @@ def raw_records(
         yield from decoder.decode(data, read_committed=True, check_crcs=True)
     except CorruptBatchError as error:
         raise CommandError(str(error)) from error
-
-
-def joined(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Join small batches, since decoding has a cost for each."""
-    held, size = [], 0
-    for batch in batches:
-        held.append(batch)
-        if (size := size + batch.get_total_buffer_size()) >= _JOINED_BYTES:
-            yield from pa.Table.from_batches(held).combine_chunks().to_batches()
-            held, size = [], 0
-    yield from pa.Table.from_batches(held, RAW).combine_chunks().to_batches()
-
-
-def where(batch: pa.RecordBatch, is_kept: Any) -> pa.RecordBatch:
-    """The rows that a NumPy mask marks."""
-    return batch if is_kept.all() else batch.filter(numbers(pa.bool_(), np.ones(len(is_kept), np.bool_), is_kept))
 
 
 def sizes_of(batch: pa.RecordBatch) -> Int64s:

@@ -13,15 +13,18 @@ import pyarrow as pa
 
 from odradek.client.errors import CommandError
 from odradek.frames.reading.casts import converted
-from odradek.frames.reading.raw import RAW, joined
+from odradek.frames.reading.raw import RAW
 from odradek.frames.reading.values import Values
 from odradek.frames.record_columns import ERROR, PREFIX, TOMBSTONE
+from odradek.frames.records.spread import gathered
 from odradek.frames.schemas.columnar.arrays import of_values
 from odradek.frames.schemas.decoding import in_order
 from odradek.log.topic_partition import TopicPartition
 
 SAMPLE_BYTES = 16 << 20
 """How much of a stream decides the types of its columns."""
+DECODED_BYTES = 1 << 20
+"""Smaller batches are joined, since decoding has a cost for each."""
 
 _RECORD = [*(each.with_name(PREFIX + each.name) for each in RAW if each.name != "value"), (TOMBSTONE, pa.bool_())]
 
@@ -50,7 +53,7 @@ class Rows:
         self, batches: Iterable[pa.RecordBatch], sample_bytes: float = inf
     ) -> tuple[pa.Schema, Iterator[pa.RecordBatch]]:
         """Decode the first `sample_bytes`, which fix the columns. Return those, and an iterator over all rows."""
-        rest, sample = joined(batches), deque[tuple[pa.RecordBatch, pa.Array, dict[int, str]]]()
+        rest, sample = gathered(batches, DECODED_BYTES), deque[tuple[pa.RecordBatch, pa.Array, dict[int, str]]]()
         for batch in rest:
             sample.append(self._decoded(batch))
             if (sample_bytes := sample_bytes - batch.get_total_buffer_size()) <= 0:

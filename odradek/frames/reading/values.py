@@ -38,7 +38,7 @@ class Values(Protocol):
         """Return the final type, to which all that `decode` returns can be `converted`."""
 
 
-@dataclass
+@dataclass(frozen=True)
 class PlainValues:
     """Gives each value whole, as bytes or as UTF-8 text."""
 
@@ -49,6 +49,9 @@ class PlainValues:
 
     def fix(self) -> pa.DataType:
         return self.kind
+
+
+PLAIN = {"text": PlainValues(pa.string()), "bytes": PlainValues(pa.binary())}
 
 
 class _Version(NamedTuple):

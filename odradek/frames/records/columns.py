@@ -67,11 +67,12 @@ def headers_column(data: memoryview, headers: Int64s) -> pa.Array:
 
     A record without any is null, as in Spark's connector.
     """
+    if not headers[:, 1].any():
+        return pa.nulls(len(headers), HEADERS_TYPE)
     offsets = np.zeros(len(headers) + 1, np.int32)
     np.cumsum(headers[:, 1], out=offsets[1:])
     names, contents = np.empty((2, offsets[-1], 2), np.int64)
-    if offsets[-1]:
-        find_headers(Reader(data), headers.data, names.data, contents.data)
+    find_headers(Reader(data), headers.data, names.data, contents.data)
     parts = [_as_text(gather(data, names)), gather(data, contents)]
     pairs = pa.StructArray.from_arrays(parts, fields=list(HEADER_TYPE))
     buffers = [_validity(headers[:, 1] == 0), pa.py_buffer(offsets)]

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 import numpy as np
+import numpy.typing as npt
 import pyarrow as pa
 
 from odradek.client.outgoing import Batch, packed
@@ -41,7 +42,7 @@ class Slices:
         found[:, 0] = edges[:-1]
         found[:, 1] = edges[1:]
         if array.null_count:
-            found[~array.is_valid().to_numpy(zero_copy_only=False), 1] = -1
+            found[_nulls(array), 1] = -1
         return cls(memoryview(data or b"").cast("B"), found)
 
     @classmethod
@@ -75,16 +76,22 @@ class Headers:
         """
         if array is None or array.null_count == count:
             return cls(np.zeros((count, 2), np.int64), Slices.nulls(0), Slices.nulls(0))
-        offsets = array.offsets.to_numpy(zero_copy_only=False).astype(np.int64)
+        wide = array.offsets.cast(pa.int64())
+        offsets = np.frombuffer(wide.buffers()[1], np.int64, len(wide), 8 * wide.offset)
         edges = np.stack([offsets[:-1], offsets[1:]], axis=1)
         if array.null_count:
-            nulls = ~array.is_valid().to_numpy(zero_copy_only=False)
+            nulls = _nulls(array)
             edges[nulls, 1] = edges[nulls, 0]
         keys, values = array.values.flatten()
         key_slices = Slices.of(keys)
         if keys.null_count and _names_null(edges, key_slices):
             raise RowError("a header has a null key")
         return cls(edges, key_slices, Slices.of(values))
+
+
+def _nulls(array: pa.Array) -> npt.NDArray[np.bool_]:
+    """Where an array is null. `to_numpy` would import pandas."""
+    return np.frombuffer(array.is_null().cast(pa.uint8()).buffers()[1], np.bool_, len(array))
 
 
 def _names_null(edges: Int64s, keys: Slices) -> bool:

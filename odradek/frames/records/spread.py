@@ -17,27 +17,17 @@ _RECORD_OVERHEAD = 36
 """The most that a record without headers takes beside its key and its value."""
 
 
-def gathered(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Join small batches, up to `GATHER_BYTES` or `GATHER_BATCHES`."""
-    waiting: list[pa.RecordBatch] = []
-    size = 0
-    for batch in batches:
-        if not batch.num_rows:
-            continue
+def gathered(batches: Iterable[pa.RecordBatch], least_bytes: int = 0) -> Iterator[pa.RecordBatch]:
+    """Join small batches, up to `least_bytes` (default: `GATHER_BYTES`) or `GATHER_BATCHES`."""
+    waiting, size = [], 0
+    for batch in filter(len, batches):
         waiting.append(batch)
-        size += batch.nbytes
-        if size >= GATHER_BYTES or len(waiting) >= GATHER_BATCHES:
-            yield _joined(waiting)
+        size += batch.get_total_buffer_size()
+        if size >= (least_bytes or GATHER_BYTES) or len(waiting) >= GATHER_BATCHES:
+            yield from pa.Table.from_batches(waiting).combine_chunks().to_batches()
             waiting, size = [], 0
     if waiting:
-        yield _joined(waiting)
-
-
-def _joined(batches: list[pa.RecordBatch]) -> pa.RecordBatch:
-    if len(batches) == 1:
-        return batches[0]
-    (joined,) = pa.Table.from_batches(batches).combine_chunks().to_batches()
-    return joined
+        yield from pa.Table.from_batches(waiting).combine_chunks().to_batches()
 
 
 class Placement:

@@ -15,7 +15,7 @@ from odradek.client.producer import ProduceError, Producer, ProducerSettings
 from odradek.frames.records.columns import Int64s
 from odradek.frames.records.encoder import Columns, Headers, Slices, encode_batches
 from odradek.frames.records.spread import Placement, by_partition
-from odradek.frames.schemas.columnar.arrays import integers_of
+from odradek.frames.schemas.columnar.arrays import integers_of, valid_of
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
@@ -47,7 +47,7 @@ class Delivery(Producer):
     def send_records(self, records: pa.RecordBatch, partitioner: str) -> None:
         """Queue the next rows, which a `RowEncoder` has encoded."""
         rows, keys = np.arange(len(records)), records["key"]
-        times = integers_of(records["timestamp"].fill_null(self._clock.wall_ms()))
+        times = np.where(valid_of(records["timestamp"]), integers_of(records["timestamp"]), self._clock.wall_ms())
         columns = Columns(
             Slices.of(keys), Slices.of(records["value"]), Headers.of(records["headers"], len(rows)), times
         )

@@ -11,7 +11,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from odradek.frames.schemas.columnar.arrays import assembled, integers_of, valid_of
+from odradek.frames.schemas.columnar.arrays import assembled, integers_of, mask_of, valid_of
 from odradek.frames.schemas.encoding.values import Values, in_field
 from odradek.schemas.decimals import MAX_PRECISION
 
@@ -82,13 +82,12 @@ def plain(values: Values) -> pa.Array:
     if pa.types.is_map(kind) or isinstance(kind, _LISTS):
         return _plain_items(values, target)
     if pa.types.is_time(kind):  # DuckDB and PostgreSQL have 24:00:00, for which Arrow's text is a notice
-        is_beyond = pc.starts_with(array.cast(target), "<").fill_null(False)
-        values.refuse(is_beyond.to_numpy(zero_copy_only=False), "is no time from 00:00 to before 24:00")
+        values.refuse(mask_of(pc.starts_with(array.cast(target), "<")), "is no time from 00:00 to before 24:00")
     try:
         return array.cast(target)
     except pa.ArrowInvalid:
         found = array.cast(target, safe=False)
-    is_changed = pc.not_equal(found.cast(kind, safe=False), array).fill_null(False).to_numpy(zero_copy_only=False)
+    is_changed = mask_of(pc.not_equal(found.cast(kind, safe=False), array))
     is_too_fine = kind == pa.date64() or getattr(kind, "unit", None) == "ns"
     values.refuse(
         is_changed, f"has more digits than {target} keeps; round the column" if is_too_fine else "is out of range"
@@ -100,7 +99,7 @@ def _plain_items(values: Values, target: pa.DataType) -> pa.Array:
     array, kind = values.array, values.array.type
     if pa.types.is_map(kind):
         array = array.cast(pa.list_(pa.struct([kind.key_field, kind.item_field])))
-    lengths = integers_of(pc.list_value_length(array).fill_null(0))
+    lengths = integers_of(pc.list_value_length(array)) * valid_of(array)
     items = replace(values, array=array.flatten(), rows=np.repeat(values.rows, lengths))
     if pa.types.is_map(kind):
         parts = [plain(items.of(each)) for each in items.array.flatten()]

@@ -10,7 +10,7 @@ import pyarrow.compute as pc
 
 from odradek.frames.record_columns import ALL, ERROR, HEADERS, KEY, TOMBSTONE
 from odradek.frames.records.columns import HEADERS_TYPE
-from odradek.frames.schemas.columnar.arrays import assembled, integers_of, valid_of
+from odradek.frames.schemas.columnar import arrays as a
 from odradek.frames.schemas.encoding import values as v
 from odradek.frames.schemas.encoding.encoder import encode
 from odradek.frames.schemas.encoding.json_text import plain_json
@@ -85,14 +85,14 @@ class RowEncoder:
         def column(name: str) -> v.Values:
             return v.Values(batch.column(name), rows, faults, name)
 
-        is_tombstone = batch.column(TOMBSTONE).cast(pa.bool_()).fill_null(False) if TOMBSTONE in names else None
+        is_tombstone = a.mask_of(batch[TOMBSTONE].cast(pa.bool_())) if TOMBSTONE in names else np.zeros(len(rows), bool)
         if ERROR in names:
-            column(ERROR).refuse(valid_of(batch.column(ERROR)), "says that the value could not be read; drop the row")
-        whole = pa.StructArray.from_arrays(fields.columns, fields=list(fields.schema), mask=is_tombstone)
+            column(ERROR).refuse(a.valid_of(batch.column(ERROR)), "says that the value could not be read; drop the row")
+        whole = a.assembled(pa.struct(list(fields.schema)), ~is_tombstone, children=fields.columns)
         value = v.Values(pc.struct_field(whole, "value") if self._is_raw else whole, rows, faults)
         keys = pa.nulls(len(rows), pa.binary()) if self._key is None else self._encoded("key", column(self._key))
-        if is_tombstone is not None and KEY in names:  # a tombstone that was read has no fields to take a key from
-            keys = pc.if_else(pc.and_(is_tombstone, keys.is_null()), plain(column(KEY)).cast(pa.binary()), keys)
+        if KEY in names and is_tombstone.any():  # a tombstone that was read has no fields to take a key from
+            keys = pc.coalesce(keys, a.nulled(plain(column(KEY)).cast(pa.binary()), is_tombstone))
         return pa.record_batch({
             "key": keys,
             "value": self._encoded("value", value),
@@ -119,16 +119,15 @@ class RowEncoder:
         """The headers, without one that names the former schema of a part that is re-encoded."""
         headers = plain(values).cast(HEADERS_TYPE)
         stale = [HEADER_NAMES["value"]] * (not self._is_raw) + [HEADER_NAMES["key"]] * self.has_new_keys
-        pairs = headers.flatten()
-        is_kept = ~pc.is_in(pairs.field("key"), pa.array(stale, pa.string())).to_numpy(zero_copy_only=False)
-        owners = np.repeat(np.arange(len(headers)), integers_of(pc.list_value_length(headers).fill_null(0)))
-        offsets = np.searchsorted(owners[is_kept], np.arange(len(headers) + 1)).astype(np.int32)
-        return assembled(HEADERS_TYPE, valid_of(headers), [offsets], [pairs.filter(is_kept)])
+        offsets, pairs = a.items_of(headers)
+        is_kept = ~a.mask_of(pc.is_in(pairs.field("key"), a.of_values(stale, pa.string())))
+        offsets = np.append(0, np.cumsum(is_kept))[offsets]
+        return a.collection(HEADERS_TYPE, a.valid_of(headers), offsets, [a.where(pairs, is_kept)])
 
 
 def _milliseconds(values: v.Values) -> pa.Array:
     """A record's timestamp has no finer unit, and one without a zone is taken for UTC. -1 means none."""
     found = pc.floor_temporal(values.array.cast(pa.timestamp(values.array.type.unit)), unit="millisecond")
     numbers = found.cast(pa.timestamp("ms")).cast(pa.int64())
-    values.refuse(pc.less(numbers, -1).fill_null(False).to_numpy(zero_copy_only=False), "is before 1970")
+    values.refuse((a.integers_of(numbers) < -1) & a.valid_of(numbers), "is before 1970")
     return numbers

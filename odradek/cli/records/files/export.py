@@ -26,19 +26,16 @@ from odradek.cli.terminal.progress import PercentProgress
 from odradek.cli.terminal.signals import Interrupts
 from odradek.client.errors import CommandError
 from odradek.frames.reading.json_values import JsonValues
-from odradek.frames.reading.raw import joined, where
-from odradek.frames.reading.rows import MisfitError, Rows
-from odradek.frames.reading.values import PlainValues, RegistryValues, Values, subject_schema
+from odradek.frames.reading.rows import DECODED_BYTES, MisfitError, Rows
+from odradek.frames.reading.values import PLAIN, PlainValues, RegistryValues, Values, subject_schema
 from odradek.frames.record_columns import ERROR, OFFSET, PARTITION, RAW_VALUES
 from odradek.frames.records.spread import gathered
-from odradek.frames.schemas.columnar.arrays import valid_of
+from odradek.frames.schemas.columnar.arrays import valid_of, where
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.records.record import Record
 from odradek.platform.disk import full_sync
 from odradek.reporting.plurals import counted
 from odradek.schemas.errors import SchemaError
-
-_PLAIN = {"text": pa.string(), "bytes": pa.binary()}
 
 
 def export(topic: str, servers: str, options: Mapping[str, Any], accepts: Callable[[Record], bool] | None) -> None:
@@ -85,8 +82,8 @@ def export(topic: str, servers: str, options: Mapping[str, Any], accepts: Callab
 
 
 def _values(topic: str, form: str | None) -> Values:
-    if form in _PLAIN:
-        return PlainValues(_PLAIN[form])
+    if form in PLAIN:
+        return PLAIN[form]
     if form is None and (registry := optional_registry()) and (schema := subject_schema(registry, topic)):
         return RegistryValues(registry, schema, None)
     return JsonValues({})
@@ -95,7 +92,8 @@ def _values(topic: str, form: str | None) -> Values:
 def _write(file: BinaryIO, spool: Spool, values: Values, csv: CsvOutput | None, *, skips: bool) -> int:
     """Write the rows, and return their number."""
     if not isinstance(values, PlainValues):
-        for batch in joined(spool.records()):  # this finds the columns, and the second pass the misfits
+        # This pass finds the columns, and the second the misfits.
+        for batch in gathered(spool.records(), DECODED_BYTES):
             values.decode(batch, lambda row, reason: None)
     rows = Rows(values, has_errors=skips)
     schema, batches = rows.read(spool.records(), sample_bytes=0)

@@ -13,8 +13,8 @@ from odradek.cli.records.consuming.walk import RecordWalk
 from odradek.cli.records.lines import Part, Renderer
 from odradek.client.batches import Batch, Fetched
 from odradek.client.errors import CommandError
-from odradek.frames.reading.raw import RAW, raw_records, where
-from odradek.frames.schemas.columnar.arrays import integers_of
+from odradek.frames.reading.raw import RAW, raw_records
+from odradek.frames.schemas.columnar.arrays import integers_of, where
 from odradek.log.topic_partition import TopicPartition
 
 

@@ -39,16 +39,29 @@ def refuse(wrong: Mask) -> None:
 def valid_of(array: pa.Array) -> Mask:
     if array.null_count in (0, len(array)):
         return np.full(len(array), not array.null_count)
-    bits = np.unpackbits(
-        np.frombuffer(array.buffers()[0], np.uint8), count=array.offset + len(array), bitorder="little"
-    )
+    return _bits(array, 0)
+
+
+def mask_of(booleans: pa.Array) -> Mask:
+    """Where an array of booleans is true. A null is not."""
+    return _bits(booleans, 1) & valid_of(booleans)
+
+
+def _bits(array: pa.Array, buffer: int) -> Mask:
+    packed = np.frombuffer(array.buffers()[buffer] or b"", np.uint8)
+    bits = np.unpackbits(packed, count=array.offset + len(array), bitorder="little")
     return bits[array.offset :].view(np.bool_)
 
 
 def integers_of(array: pa.Array) -> Int64s:
     """The values of an array of integers, of which a null is arbitrary."""
-    wide = array.cast(pa.int64())
-    return np.frombuffer(wide.buffers()[1] or b"", np.int64, len(wide), 8 * wide.offset)
+    return numbers_of(array.cast(pa.int64()))
+
+
+def numbers_of(array: pa.Array) -> npt.NDArray[Any]:
+    """The values of an array of floats, or of signed integers of any meaning. A null is arbitrary."""
+    kind = np.dtype(f"{'f' if pa.types.is_floating(array.type) else 'i'}{array.type.byte_width}")
+    return np.frombuffer(array.buffers()[1] or b"", kind, len(array), kind.itemsize * array.offset)
 
 
 def items_of(array: pa.Array) -> tuple[Int64s, pa.Array]:
@@ -87,6 +100,16 @@ def of_values(values: list[Any], kind: pa.DataType) -> pa.Array:
 def taken(array: pa.Array, positions: Int64s) -> pa.Array:
     """The values at these positions, and null for a negative one."""
     return array.take(numbers(pa.int64(), positions >= 0, positions))
+
+
+def where(data: Any, is_kept: Mask) -> Any:
+    """The values of an array, or the rows of a batch, that a NumPy mask marks."""
+    return data if is_kept.all() else data.filter(numbers(pa.bool_(), is_kept, is_kept))
+
+
+def nulled(array: pa.Array, valid: Mask) -> pa.Array:
+    """The array with null wherever the mask is not set."""
+    return array if valid.all() else taken(array, np.where(valid, np.arange(len(array)), -1))
 
 
 def floats(bits: Int64s, size: int) -> npt.NDArray[Any]:

@@ -12,7 +12,7 @@ import pyarrow.compute as pc
 from odradek.frames.records.columns import Int64s
 from odradek.frames.schemas.avro.column_types import SCALARS, column_type
 from odradek.frames.schemas.avro.values import default_value
-from odradek.frames.schemas.columnar.arrays import MISFITS, Mask, valid_of
+from odradek.frames.schemas.columnar.arrays import MISFITS, Mask, mask_of, valid_of
 from odradek.frames.schemas.encoding import pieces as p
 from odradek.frames.schemas.encoding import values as v
 from odradek.frames.schemas.encoding.pieces import Pieces
@@ -262,7 +262,7 @@ def _symbols(values: Values, avro: AvroType) -> Int64s:
 
 def _uuids(values: Values) -> Pieces:
     found = v.texts(values)
-    values.refuse(~pc.match_substring_regex(found, _UUID).to_numpy(zero_copy_only=False), "is not a UUID")
+    values.refuse(~mask_of(pc.match_substring_regex(found, _UUID)), "is not a UUID")
     return [found]
 
 

@@ -7,11 +7,11 @@ import functools
 import logging
 from dataclasses import dataclass
 from decimal import Decimal
-from typing import Any
 
 import numpy as np
 import pyarrow as pa
 
+from odradek.frames.schemas.columnar.arrays import assembled, collection, numbers, of_values
 from odradek.frames.schemas.encoding import values as v
 from odradek.frames.schemas.encoding.derived import derived_schema, next_schema
 from odradek.frames.schemas.encoding.derived.earlier import Earlier
@@ -202,26 +202,28 @@ def check_column(schema: Schema, column: pa.DataType, message: str | None) -> No
 
 def _narrow_fields(write: v.Write, kind: pa.DataType) -> dict[str, str]:
     """Return the schema's type by path, for the fields that hold fewer numbers or times than the column's."""
-    values = v.Values(pa.array([_extreme(kind, sign) for sign in (1, -1)], kind), np.arange(2), {})
+    values = v.Values(_extremes(kind), np.arange(2), {})
     write(values)
     return values.exceeded
 
 
-def _extreme(kind: pa.DataType, sign: int) -> Any:
-    """Return a value that needs the type's whole width. It is null for a type without one, such as a string."""
+def _extremes(kind: pa.DataType) -> pa.Array:
+    """Return two values that need the type's whole width. They are null for a type without one, such as a string."""
+    valid = np.ones(2, np.bool_)
     if pa.types.is_struct(kind):
-        return {each.name: _extreme(each.type, sign) for each in kind}
+        return assembled(kind, valid, children=[_extremes(each.type) for each in kind])
     if pa.types.is_map(kind):
-        key = "" if v.is_text(kind.key_type) else _extreme(kind.key_type, sign)
-        return [] if key is None else [(key, _extreme(kind.item_type, sign))]
+        key = kind.key_type
+        keys = of_values(["", ""], pa.string()).cast(key) if v.is_text(key) else _extremes(key)
+        parts = [keys, _extremes(kind.item_type)]
+        return pa.nulls(2, kind) if keys.null_count else collection(kind, valid, np.arange(3), parts)
     if pa.types.is_list(kind):
-        return [_extreme(kind.value_type, sign)]
-    if pa.types.is_integer(kind):
-        return sign * (2 ** (kind.bit_width - 1) - 1)
+        return collection(kind, valid, np.arange(3), [_extremes(kind.value_type)])
     if pa.types.is_decimal(kind):
-        return Decimal((sign < 0, (9,) * kind.precision, -kind.scale))
+        largest = Decimal((0, (9,) * kind.precision, -kind.scale))
+        return of_values([f"{largest:f}", f"-{largest:f}"], pa.string()).cast(kind)
+    if pa.types.is_integer(kind):
+        return numbers(kind, valid, np.array([1, -1]) * (2 ** (kind.bit_width - 1) - 1))
     if pa.types.is_floating(kind):
-        return 0.1
-    if pa.types.is_timestamp(kind):
-        return 1
-    return True if kind == pa.bool_() else None
+        return numbers(kind, valid, np.full(2, 0.1))
+    return numbers(kind, valid, np.ones(2)) if pa.types.is_timestamp(kind) or kind == pa.bool_() else pa.nulls(2, kind)

@@ -6,9 +6,8 @@ import functools
 
 import numpy as np
 import pyarrow as pa
-import pyarrow.compute as pc
 
-from odradek.frames.schemas.columnar.arrays import valid_of
+from odradek.frames.schemas.columnar.arrays import nulled, valid_of
 from odradek.frames.schemas.encoding import pieces as p
 from odradek.frames.schemas.encoding import values as v
 from odradek.frames.schemas.encoding.avro import avro_writer
@@ -44,4 +43,4 @@ def encode(schema: Schema, column: pa.Array, message: str | None = None) -> tupl
     found, valid = p.joined(write(values), len(column)), np.array(valid_of(column))
     valid[list(values.faults)] = False
     errors = {row: str(RecordError(f"schema {schema.id}: {reason}")) for row, reason in values.faults.items()}
-    return (found if valid.all() else pc.if_else(valid, found, None)).cast(pa.binary()), errors
+    return nulled(found, valid).cast(pa.binary()), errors

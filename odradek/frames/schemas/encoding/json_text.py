@@ -12,7 +12,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from odradek.frames.schemas.columnar.arrays import valid_of
+from odradek.frames.schemas.columnar.arrays import mask_of, nulled, numbers_of, valid_of
 from odradek.frames.schemas.encoding import pieces as p
 from odradek.frames.schemas.encoding import values as v
 from odradek.frames.schemas.encoding.pieces import Pieces
@@ -78,7 +78,7 @@ def as_json(array: pa.Array) -> pa.Array:
 def plain_json(values: Values) -> pa.Array:
     """Like `as_json`, but the values get a fault where the text is not valid JSON, or not exact."""
     found = p.joined(_plain_writer(values.array.type)(values), len(values))
-    return pc.if_else(values.array.is_valid(), found, None) if values.array.null_count else found
+    return nulled(found, valid_of(values.array))
 
 
 @functools.lru_cache(maxsize=32)
@@ -227,7 +227,8 @@ def _scalars(values: Values) -> Pieces:
     v.in_calendar(values)
     if kind == pa.date32():
         return [b'"', _text(array), b'"']
-    return [b'"', pc.replace_substring(_text(array.view(pa.timestamp("us"))), " ", "T"), b'Z"' if kind.tz else b'"']
+    texts = pc.replace_substring(_text(array.view(pa.timestamp(kind.unit))), " ", "T")
+    return [b'"', texts, b'Z"' if kind.tz else b'"']
 
 
 def _text(array: pa.Array) -> pa.Array:
@@ -239,21 +240,22 @@ def _floats(values: Values) -> Pieces:
 
     A whole one keeps a point, without which -0 would be 0.
     """
-    numbers, texts = values.array.to_numpy(), _text(values.array)
+    numbers, texts = numbers_of(values.array), _text(values.array)
     is_finite = np.isfinite(numbers)
     if not is_finite.all():
         values.refuse(~is_finite, "is not a JSON number")
         texts = pc.replace_substring(pc.replace_substring(texts, "inf", "Infinity"), "nan", "NaN")
     with np.errstate(invalid="ignore"):
         is_whole = is_finite & (numbers == np.floor(numbers))
-    is_whole[is_whole] = ~pc.match_substring(texts.filter(is_whole), "e").to_numpy(zero_copy_only=False)
+    if (p.content(texts) == ord("e")).any():
+        is_whole &= ~mask_of(pc.match_substring(texts, "e"))
     return [texts, p.where(is_whole, b".0")]
 
 
 def _strings(values: Values) -> Pieces:
     texts = v.texts(values)
     data = p.content(texts)
-    special = set(np.unique(data[(data < _SPACE) | (data == _QUOTE) | (data == _BACKSLASH)]).tolist())
+    special = set(data[(data < _SPACE) | (data == _QUOTE) | (data == _BACKSLASH)].tobytes())
     for byte in sorted(special, reverse=True):  # the backslash first
         texts = pc.replace_substring(texts, chr(byte), json.dumps(chr(byte))[1:-1])
     return [b'"', texts, b'"']

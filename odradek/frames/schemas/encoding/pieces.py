@@ -23,8 +23,8 @@ def joined(pieces: Pieces, count: int) -> pa.Array:
     parts: Pieces = []
     for is_constant, group in itertools.groupby(pieces, lambda each: isinstance(each, bytes)):
         run = list(group)
-        parts += [pa.scalar(b"".join(run), BINARY)] if is_constant else run
-    empty = pa.scalar(b"", BINARY)
+        parts += [_scalar(b"".join(run))] if is_constant else run
+    empty = _scalar(b"")
     found = pc.binary_join_element_wise(*parts, empty) if parts[1:] else parts[0] if parts else empty
     return pa.repeat(found, count) if isinstance(found, pa.Scalar) else found
 
@@ -106,6 +106,10 @@ def shortest_integers(decimals: pa.Array) -> pa.Array:
 def words(decimals: pa.Array) -> Int64s:
     """The low and the high word of each unscaled value."""
     return np.frombuffer(decimals.buffers()[1], np.int64, 2 * len(decimals), 16 * decimals.offset).reshape(-1, 2)
+
+
+def _scalar(content: bytes) -> pa.Scalar:
+    return _array(np.array([0, len(content)], np.int64), content)[0]
 
 
 def _running(lengths: Int64s | Mask) -> Int64s:

@@ -11,8 +11,8 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from odradek.frames.records.columns import Int64s
-from odradek.frames.schemas.columnar.arrays import valid_of
+from odradek.frames.records.columns import Int64s, integer_column
+from odradek.frames.schemas.columnar.arrays import valid_of, where
 from odradek.frames.schemas.encoding import pieces as p
 from odradek.frames.schemas.encoding import values as v
 from odradek.frames.schemas.encoding.pieces import Pieces
@@ -120,7 +120,7 @@ def _tagged(field: Any, kind: pa.DataType, *, omits_zero: bool = False) -> Write
             return [tag, found]
         data, edges = p.content(found), p.edges(found)
         is_set = (data[edges[:-1]] if wire == _VARINT else data.view("i8" if wire == _FIXED64 else "i4")) != 0
-        return [tag, found] if is_set.all() else [p.grouped([tag, found.filter(is_set)], is_set)]
+        return [tag, found] if is_set.all() else [p.grouped([tag, where(found, is_set)], is_set)]
 
     return write_sized if wire == _SIZED else write_number
 
@@ -211,7 +211,7 @@ def _of_parts(message: Any, types: dict[str, pa.DataType], split: Callable[[Valu
 
 def _seconds_and_nanos(values: Values) -> list[Any]:
     seconds, micros = np.divmod(v.in_calendar(values), 10**6)
-    return [seconds, micros * 1000]
+    return [integer_column(each, pa.int64()) for each in (seconds, micros * 1000)]
 
 
 def _calendar(values: Values) -> list[Any]:
@@ -226,7 +226,8 @@ def _unscaled(values: Values, declared: pa.DataType) -> list[Any]:
         kind = pa.struct([("value", p.BINARY), ("scale", pa.int64())])
         return list(values.each(lambda text: _parsed_decimal(text, declared), kind, (b"", 0)).flatten())
     kind = next(each for each in (declared, given, pa.decimal128(19, 0)) if pa.types.is_decimal(each))
-    return [p.shortest_integers(v.decimals(values, kind.precision, kind.scale)), np.full(len(values), kind.scale)]
+    scales = integer_column(np.full(len(values), kind.scale), pa.int64())
+    return [p.shortest_integers(v.decimals(values, kind.precision, kind.scale)), scales]
 
 
 def _parsed_decimal(text: bytes, declared: pa.DataType) -> tuple[bytes, int]:

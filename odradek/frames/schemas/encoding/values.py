@@ -14,7 +14,16 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from odradek.frames.records.columns import Int64s
-from odradek.frames.schemas.columnar.arrays import MISFITS, Mask, valid_of
+from odradek.frames.schemas.columnar.arrays import (
+    MISFITS,
+    Mask,
+    items_of,
+    mask_of,
+    numbers_of,
+    of_values,
+    valid_of,
+    where,
+)
 from odradek.frames.schemas.encoding.pieces import BINARY, Pieces, grouped, words
 from odradek.frames.schemas.shapes import FieldError
 from odradek.schemas.decimals import MAX_PRECISION
@@ -52,11 +61,12 @@ class Values:
         if not wrong.any():
             return
         try:
-            texts = self.array.filter(wrong).cast(pa.string()).fill_null("null").to_pylist()
+            texts = where(self.array, wrong).cast(pa.string()).to_pylist()
         except MISFITS:
             texts = ["the value"] * int(wrong.sum())
         for row, text in zip(self.rows[wrong].tolist(), texts, strict=True):
-            self._fault(row, f"{text[:_SHOWN]!r} {reason}" if is_text(self.array.type) else f"{text} {reason}")
+            shown = "null" if text is None else repr(text[:_SHOWN]) if is_text(self.array.type) else text
+            self._fault(row, f"{shown} {reason}")
 
     def exceed(self, wrong: Mask, type_name: str, reason: str) -> None:
         """Refuse values because the schema's type is too narrow for them."""
@@ -71,7 +81,7 @@ class Values:
         return replace(self, array=array)
 
     def only(self, mask: Mask) -> Values:
-        return replace(self, array=self.array.filter(mask), rows=self.rows[mask])
+        return replace(self, array=where(self.array, mask), rows=self.rows[mask])
 
     def field(self, index: int) -> Values:
         name = self.array.type[index].name
@@ -79,15 +89,14 @@ class Values:
 
     def items(self) -> tuple[Int64s, list[Values]]:
         """The lengths of arrays and their items, or of maps and their keys and values."""
-        offsets = self.array.offsets.to_numpy().astype(np.int64)
-        items, lengths = self.array.values.slice(offsets[0], offsets[-1] - offsets[0]), np.diff(offsets)
+        offsets, items = items_of(self.array)
+        lengths = np.diff(offsets)
         parts, rows = items.flatten() if pa.types.is_map(self.array.type) else [items], np.repeat(self.rows, lengths)
         return lengths, [replace(self, array=each, rows=rows) for each in parts]
 
     def numbers(self) -> Int64s:
         """Return integers, dates or timestamps as 64-bit numbers."""
-        found: Int64s = self.array.view(f"int{self.array.type.bit_width}").to_numpy().astype(np.int64, copy=False)
-        return found
+        return numbers_of(self.array).astype(np.int64, copy=False)
 
     def each(self, convert: Callable[[Any], Any], kind: pa.DataType = BINARY, instead: Any = b"") -> pa.Array:
         """Convert each value in Python. Text is given as bytes, and a value that does not fit becomes `instead`."""
@@ -199,8 +208,7 @@ def texts(values: Values) -> pa.Array:
 
 
 def booleans(values: Values) -> Int64s:
-    found: Int64s = values.array.to_numpy(zero_copy_only=False).astype(np.int64)
-    return found
+    return mask_of(values.array).astype(np.int64)
 
 
 def integers(values: Values, least: int, most: int, name: str) -> Int64s:
@@ -220,7 +228,7 @@ def integers(values: Values, least: int, most: int, name: str) -> Int64s:
 
 def floats(values: Values, size: int) -> npt.NDArray[Any]:
     """Convert integers or floats to floats of `size` bytes, refusing those that would change."""
-    given = values.array.to_numpy()
+    given = numbers_of(values.array)
     with np.errstate(all="ignore"):
         found: npt.NDArray[Any] = given.astype(f"<f{size}", copy=False)
         if found is not given:
@@ -263,5 +271,5 @@ def in_calendar(values: Values) -> Int64s:
 
 def positions(values: Values, symbols: Sequence[str]) -> Int64s:
     """Return the index of each string among the symbols, or -1."""
-    found = pc.index_in(values.array, pa.array(symbols, values.array.type)).fill_null(-1)
-    return values.of(found).numbers()
+    found = pc.index_in(values.array, of_values(list(symbols), pa.string()).cast(values.array.type))
+    return np.where(valid_of(found), values.of(found).numbers(), -1)

@@ -224,7 +224,7 @@ def _column(field: Any, values: list[Any], type_: pa.DataType) -> pa.Array:
         is_optional = field.has_presence and not has_default(field)
         found = [None if m is None or (is_optional and not m.HasField(name)) else getattr(m, name) for m in values]
         return _singles(field, found, type_)
-    groups = [{} if m is None else getattr(m, name) for m in values]
+    groups: list[Any] = [{} if m is None else getattr(m, name) for m in values]
     items = list(itertools.chain.from_iterable(groups))
     if is_map(field):
         key, value = field.message_type.fields

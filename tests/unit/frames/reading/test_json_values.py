@@ -12,12 +12,13 @@ from odradek.client.errors import CommandError
 from odradek.frames.reading import raw
 from odradek.frames.reading.json_values import MAX_FIELDS, JsonValues
 from odradek.frames.reading.rows import MisfitError, Rows
+from odradek.frames.records import spread
 from odradek.frames.schemas.columnar import program
 
 
 @pytest.fixture(autouse=True, params=["loop", "python"])
 def way(request, monkeypatch):
-    monkeypatch.setattr(raw, "_JOINED_BYTES", 1)
+    monkeypatch.setattr(spread, "GATHER_BATCHES", 1)
     if request.param == "python":
         monkeypatch.setattr(program, "is_compiled", lambda: False)
 

@@ -10,6 +10,7 @@ from odradek.frames.reading import raw
 from odradek.frames.reading.rows import Rows
 from odradek.frames.reading.values import RegistryValues
 from odradek.frames.record_columns import ALL, ERROR
+from odradek.frames.records import spread
 from odradek.frames.schemas import decoding
 from odradek.frames.schemas.columnar import program
 from odradek.schemas.framing import frame_head
@@ -22,7 +23,7 @@ def read(request, monkeypatch, tmp_path):
 
     Each payload is a batch of its own. It gives a table of the values, and the reasons of the refusals by row.
     """
-    monkeypatch.setattr(raw, "_JOINED_BYTES", 1)
+    monkeypatch.setattr(spread, "GATHER_BATCHES", 1)
     if request.param == "python":
         monkeypatch.setattr(program, "is_compiled", lambda: False)
 
