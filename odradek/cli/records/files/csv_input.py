@@ -79,7 +79,8 @@ class CsvInput:
         columns = [each for each in columns if not self.is_text.get(each[1]) and each[1] not in ALL]
         examples: dict[tuple[str, str], tuple[int, str]] = {}
         if self.key_column not in (None, *names):
-            raise BadFile(first, f"has no column {self.key_column!r} for --key-field; it has {first_few(names, 30)}")
+            others = first_few(names, 30)
+            raise BadFile(first, f"has no column {self.key_column!r} for --key-field; it has {others}; {_TITLE}")
         last = first
         for lines, cells in _blocks(rows):
             last = lines[-1]

@@ -39,6 +39,11 @@ def test_the_same_records(content, options):
     assert read(content, **options) == RECORDS
 
 
+def test_a_title_is_named_as_a_cause_of_a_missing_key_column():
+    with pytest.raises(BadFile, match="it has Prices; if a title is above the header"):
+        CsvInput(None, None, None, {}, pytest.fail, "id").survey(io.BytesIO(f"Prices\n{CLEAN}".encode()))
+
+
 def test_a_late_cell_decides_its_column_and_is_named():
     warnings = []
     rows = "".join(f"{n},{n}.5,x\n" for n in range(2000))
