@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
 from odradek.client.admin.topics import TOPIC_PATIENCE_MS
@@ -45,9 +45,18 @@ def offsets_at(
     )
 
 
-def failure_text(partition: TopicPartition, failure: Failure) -> str:
-    """Say why a partition's offset cannot be read."""
-    return f"{partition}: {describe(failure.code, None) if isinstance(failure, ApiError) else failure}"
+def read_bounds(
+    client: ClusterClient, partitions: Collection[TopicPartition], *bounds: Bound, patience_ms: int | None = None
+) -> tuple[list[dict[TopicPartition, int]], dict[str, str]]:
+    """Return the offsets at each bound in turn, and the reasons of the topics that lack one."""
+    found, failures = [], dict[str, str]()
+    for bound in bounds:
+        offsets = offsets_at(client, [each for each in partitions if each.topic not in failures], bound, patience_ms)
+        for each, failure in offsets.failures.items():
+            reason = describe(failure.code, None) if isinstance(failure, ApiError) else failure
+            failures.setdefault(each.topic, f"{each}: {reason}")
+        found.append(offsets.found)
+    return found, failures
 
 
 def partitions_of(name: str, count: int) -> list[TopicPartition]:

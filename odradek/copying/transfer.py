@@ -135,7 +135,7 @@ class Transfer:
         """Return a copier to the target. The topics must have been prepared."""
         return Copier(
             source,
-            ClusterTarget(self.client, self.client.clock, self._create_again, self.request.names),
+            ClusterTarget(self.client, self._create_again, self.request.names),
             self.client.clock,
             names,
             bytes_per_second=self.throttle,

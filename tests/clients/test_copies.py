@@ -115,7 +115,7 @@ def copy(cluster, name):
     source, configs = COPIES[name]
     with cluster.client() as client:
         create = lambda _: cluster.create_topic(name + "-copy", [[1, 0]], configs=configs)  # noqa: E731
-        target = ClusterTarget(client, CLOCK, create, {source: name + "-copy"})
+        target = ClusterTarget(client, create, {source: name + "-copy"})
         copier = Copier(ClusterSource(client), target, CLOCK, [source])
         copier.catch_up(closing=True)
         assert not copier.failures

@@ -44,7 +44,7 @@ def topic(cluster):
 def copier_of(client, topic):
     """It copies to TOPIC-copy."""
     copy = f"{topic}-copy"
-    target = ClusterTarget(client, CLOCK, lambda source: create_topic(client, copy, len(source.ends)), {topic: copy})
+    target = ClusterTarget(client, lambda source: create_topic(client, copy, len(source.ends)), {topic: copy})
     return Copier(ClusterSource(client), target, CLOCK, [topic]), target
 
 

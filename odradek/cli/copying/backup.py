@@ -133,12 +133,8 @@ def create(
 
 def _conclude(entry: RunEntry, kept: Keeping, closed: list[str], servers: str) -> None:
     text = f"Run {entry.number} has {counted(entry.topics, 'topic')} and {decimal(entry.size)}"
-    say(
-        f"{text}, of which {decimal(entry.added)} are new.",
-        **_facts(entry),
-        deleted_runs=kept.deleted,
-        notes=kept.notes,
-    )
+    facts = {"run": entry.number} | {name: getattr(entry, name) for name in ("topics", "size", "added", "failures")}
+    say(f"{text}, of which {decimal(entry.added)} are new.", **facts, deleted_runs=kept.deleted, notes=kept.notes)
     for each in kept.notes + [f"Deleted {counted(len(kept.deleted), 'earlier run')}."] * bool(kept.deleted):
         note(each)
     lacks = entry.missing
@@ -208,13 +204,3 @@ def check(place: str, store_config: Path | None, number: int | None) -> None:
         raise CommandError(f"{counted(len(found.problems), 'file')} cannot be read, so {cure}")
     text = f"{counted(len(entries), 'run')} with {counted(found.files, 'file')} of {decimal(found.size)}: all intact."
     say(text, runs=len(entries), files=found.files, size=found.size)
-
-
-def _facts(entry: RunEntry) -> dict[str, object]:
-    return {
-        "run": entry.number,
-        "topics": entry.topics,
-        "size": entry.size,
-        "added": entry.added,
-        "failures": entry.failures,
-    }

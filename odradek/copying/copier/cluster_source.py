@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Generator, Iterable, Mapping, Sequence
+from collections.abc import Collection, Generator, Mapping, Sequence
 from itertools import islice
 from typing import cast
 
@@ -17,7 +17,7 @@ from odradek.cluster_file.translation import translated
 from odradek.copying.copier.anchors import Anchors, batches_at
 from odradek.copying.copier.rewriting import committed, mark_of
 from odradek.copying.copier.sides import BatchMark, Committed, SourceTopic, Tail, TopicFailure
-from odradek.copying.offsets import HIGH_WATERMARK, STABLE_END, START, failure_text, offsets_at
+from odradek.copying.offsets import HIGH_WATERMARK, STABLE_END, START, offsets_at, read_bounds
 from odradek.log.errors import LogError
 from odradek.log.records.batch import Buffer, RecordBatch
 from odradek.log.topic_partition import TopicPartition
@@ -60,10 +60,8 @@ class ClusterSource:
             name: describe(each.error, None) for name, each in topics.items() if each.error and not each.partitions
         }
         partitions = [TopicPartition(name, number) for name, each in topics.items() for number in each.partitions]
-        starts = offsets_at(client, partitions, START)
-        ends = offsets_at(client, starts.found, STABLE_END)
-        for partition, failure in (starts.failures | ends.failures).items():
-            failures.setdefault(partition.topic, failure_text(partition, failure))
+        (starts, ends), unread = read_bounds(client, partitions, START, STABLE_END)
+        failures |= unread
         without_ids = {name for name, each in topics.items() if each.topic_id == ZERO_UUID}
         failures |= dict(self._anchors.confirm(without_ids - failures.keys()))
         present = [name for name in topics if name not in failures]
@@ -74,8 +72,8 @@ class ClusterSource:
             self._described[name] = SourceTopic(
                 name,
                 topics[name].topic_id,
-                [starts.found[each] for each in own],
-                [max(starts.found[each], ends.found[each]) for each in own],
+                [starts[each] for each in own],
+                [max(starts[each], ends[each]) for each in own],
                 lifetimes[name] is not None,
                 lifetimes[name],
             )
@@ -239,14 +237,13 @@ class _Reading:
         return any(not each.error_code and not each.records and each.last_stable_offset >= stop for each in answers)
 
 
-def tails(client: ClusterClient, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, Tail]:
+def tails(client: ClusterClient, partitions: Collection[TopicPartition]) -> dict[TopicPartition, Tail]:
     """How far these partitions of a cluster have got. Raises CommandError if one cannot be read."""
-    starts = offsets_at(client, partitions, START)
-    ends = offsets_at(client, starts.found, HIGH_WATERMARK)
-    for partition, failure in (starts.failures | ends.failures).items():
-        raise CommandError(failure_text(partition, failure))
+    (starts, ends), failures = read_bounds(client, partitions, START, HIGH_WATERMARK)
+    for reason in failures.values():
+        raise CommandError(reason)
     marks: dict[TopicPartition, BatchMark] = {}
-    before = {each: end for each, end in ends.found.items() if end > starts.found[each]}
+    before = {each: end for each, end in ends.items() if end > starts[each]}
     while before:  # back to the last batch with records
         batches, errors = batches_at(client, {each: end - 1 for each, end in before.items()}, _PROBE_BYTES)
         for error in errors.values():
@@ -256,6 +253,6 @@ def tails(client: ClusterClient, partitions: Iterable[TopicPartition]) -> dict[T
         before = {
             each: mark.base_offset
             for each, mark in found.items()
-            if not mark.record_count and starts.found[each] < mark.base_offset < before[each]
+            if not mark.record_count and starts[each] < mark.base_offset < before[each]
         }
-    return {each: Tail(starts.found[each], end, marks.get(each)) for each, end in ends.found.items()}
+    return {each: Tail(starts[each], end, marks.get(each)) for each, end in ends.items()}

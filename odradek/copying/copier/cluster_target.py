@@ -24,7 +24,7 @@ from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.origin_tags import Filling, Origin
 from odradek.network.socket_wrappers import AuthenticationFailed
-from odradek.timer.clock import Clock, pause
+from odradek.timer.clock import pause
 
 _LONG_AGO_MS = 0
 """The time of the batch that takes an empty log to its start. The records then begin a segment, and that batch goes."""
@@ -39,14 +39,9 @@ class ClusterTarget:
     keeps_earlier_copies = False
 
     def __init__(
-        self,
-        client: ClusterClient,
-        clock: Clock,
-        create: Callable[[SourceTopic], object],
-        names: Mapping[str, str] | None = None,
+        self, client: ClusterClient, create: Callable[[SourceTopic], object], names: Mapping[str, str] | None = None
     ) -> None:
         self._client = client
-        self._clock = clock
         self._create = create
         self._names = dict(names or {})
         self._sources = {here: there for there, here in self._names.items()}
@@ -59,12 +54,12 @@ class ClusterTarget:
     def prepare(self, topics: Sequence[SourceTopic]) -> dict[str, Sequence[Tail] | TopicFailure]:
         self._failures += self._appender.flush()
         wanted = {self._name(each.name): each for each in topics}
-        known = described_topics(self._client, self._clock, sorted(wanted), self._client.failover_timeout_ms)
+        known = described_topics(self._client, self._client.clock, sorted(wanted), self._client.failover_timeout_ms)
         origins = read_origins(self._client, [name for name in wanted if known[name].partitions])
         found = {name: self._provide(topic, known[name], origins.get(name)) for name, topic in wanted.items()}
         reasons = {name: reason for name, reason in found.items() if reason}
         unmarked = wanted.keys() - origins.keys() - reasons.keys()
-        marks = {name: Filling(wanted[name].topic_id, complete_ms=self._clock.wall_ms()) for name in unmarked}
+        marks = {name: Filling(wanted[name].topic_id, complete_ms=self._client.clock.wall_ms()) for name in unmarked}
         reasons |= mark_empty(self._client, marks)
         marks |= {name: each for name, each in origins.items() if isinstance(each, Filling)}
         refilled = {name for name, each in marks.items() if known[name].topic_id in dict(each.history)}
@@ -159,12 +154,12 @@ class ClusterTarget:
 
     def _delete_below(self, starts: Mapping[TopicPartition, int]) -> None:
         """Raise the log starts, for as long as a failover takes."""
-        client, began_ms = self._client, self._clock.monotonic_ms()
+        client, began_ms = self._client, self._client.clock.monotonic_ms()
         while starts:
             led, refused = by_leader(client, starts)
             for leader, partitions in led.items():
                 refused |= _delete_records(client, leader, {each: starts[each] for each in partitions})
-            waited_ms, again = self._clock.monotonic_ms() - began_ms, {}
+            waited_ms, again = client.clock.monotonic_ms() - began_ms, {}
             for partition, failure in refused.items():
                 # The high watermark of a new leader may not have reached the start yet.
                 is_early = isinstance(failure, ApiError) and failure.code is ErrorCode.OFFSET_OUT_OF_RANGE
@@ -174,7 +169,7 @@ class ClusterTarget:
                 else:
                     self._failures.append(TopicFailure(partition.topic, refusal_text(partition, failure)))
             if starts := again:
-                pause(self._clock, client.retry_backoff_ms)
+                pause(client.clock, client.retry_backoff_ms)
                 client.forget_topics({each.topic for each in again})
 
 

@@ -18,7 +18,7 @@ from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.copying.copier.appender import PieceAppender
 from odradek.copying.copier.sides import Piece
-from odradek.copying.offsets import HIGH_WATERMARK, STABLE_END, failure_text, offsets_at, partitions_of
+from odradek.copying.offsets import HIGH_WATERMARK, STABLE_END, offsets_at, partitions_of, read_bounds
 from odradek.log.records.stored_checks import gap_batch
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -153,9 +153,8 @@ def _partitions(client: ClusterClient, names: Iterable[str]) -> list[TopicPartit
 
 
 def _with_records(client: ClusterClient, names: Iterable[str]) -> dict[str, str]:
-    ends = offsets_at(client, _partitions(client, names), HIGH_WATERMARK)
-    used = {each.topic: "it has other records on the target" for each, end in ends.found.items() if end}
-    return used | {each.topic: failure_text(each, failure) for each, failure in ends.failures.items()}
+    (ends,), failures = read_bounds(client, _partitions(client, names), HIGH_WATERMARK)
+    return {each.topic: "it has other records on the target" for each, end in ends.items() if end} | failures
 
 
 def _await_transactions(client: ClusterClient, partitions: Iterable[TopicPartition], wait_ms: int) -> None:

@@ -18,7 +18,7 @@ from odradek.cluster_file.export import read_cluster
 from odradek.copying.groups import FAILURES, Group, groups_in, read_positions, survey_groups
 from odradek.copying.inventory.model import KAFKA4, STREAMS_GROUPS, Capacity, Inventory, TopicState
 from odradek.copying.markers import read_write_markers
-from odradek.copying.offsets import HIGH_WATERMARK, STABLE_END, START, failure_text, offsets_at, partitions_of
+from odradek.copying.offsets import HIGH_WATERMARK, STABLE_END, START, partitions_of, read_bounds
 from odradek.copying.selection import Selection
 from odradek.copying.settings import default_settings, read_settings
 from odradek.copying.topics import is_internal, replica_count
@@ -162,14 +162,10 @@ def _topics(
     client: ClusterClient, listed: Mapping[str, TopicMetadata], patience_ms: int | None
 ) -> tuple[dict[str, TopicState], dict[str, str]]:
     """Return the topics whose offsets can be read, and the reasons of the others."""
-    origins, failures = read_origins(client, listed), dict[str, str]()
+    origins = read_origins(client, listed)
     partitions = {name: partitions_of(name, len(each.partitions)) for name, each in listed.items()}
-    found = []
-    for bound in (START, STABLE_END, HIGH_WATERMARK):
-        asked = [each for name, own in partitions.items() if name not in failures for each in own]
-        offsets = offsets_at(client, asked, bound, patience_ms)
-        failures |= {each.topic: failure_text(each, failure) for each, failure in offsets.failures.items()}
-        found.append(offsets.found)
+    asked = [each for own in partitions.values() for each in own]
+    found, failures = read_bounds(client, asked, START, STABLE_END, HIGH_WATERMARK, patience_ms=patience_ms)
     topics = {}
     for name in sorted(listed.keys() - failures.keys()):
         starts, ends, written = (tuple(offsets[each] for each in partitions[name]) for offsets in found)
