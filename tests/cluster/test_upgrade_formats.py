@@ -14,6 +14,8 @@ from tests.support import wire
 from tests.support.backups import backup, content, transact
 from tests.support.cluster import ROOT, SYNCS, Cluster
 from tests.support.commands import run
+from tests.support.filling import set_origin
+from tests.support.moves import Move, origin_of
 from tests.support.offset_requests import commit_offset, fetch_offset
 from tests.support.polling import eventually
 from tests.support.releases import CLOSING_RELEASE, JOURNAL_RELEASE, run_from, since, source_of
@@ -115,6 +117,18 @@ def test_a_closed_topic_stays_closed_and_takes_the_way_back(release, old, make_c
     assert done.code == 0, done.err
     assert seen(old, topic) == expected
     assert wire.produce(old.brokers[0], topic, wire.batch([b"back"])).error_code == ErrorCode.NONE
+
+
+@pytest.mark.parametrize("release", since(CLOSING_RELEASE), indirect=True)
+def test_an_old_broker_keeps_the_mark_of_missed_tombstones_and_switches_both_ways(old, make_cluster):
+    move = Move(make_cluster(["odradek"]), old)
+    topic = move.topic(2)
+    move.ok("--once")
+    set_origin(old, topic, replace(origin_of(old, topic), may_lack=True))
+    assert "may lack tombstones, and is copied afresh" in move.ok("--finish", "--close-source").err
+    move.back.write(topic, 1)
+    move.back.ok("--finish", "--close-source")
+    assert (move.back.end(topic), origin_of(old, topic).is_closed) == (3, True)
 
 
 def test_a_backup_is_restored_and_continued(release, old, make_cluster, tmp_path):
