@@ -152,7 +152,7 @@ class Transfer:
                 set_positions(self.client, group, changes, is_reset=self.request.opens)
                 self.findings.committed[group] = self.findings.committed.get(group, {}) | changes
             except FAILURES as error:
-                problems.append(f"the target refuses the positions of group {group.name}: {reason_of(error)}")
+                problems.append(f"the target refuses the committed offsets of group {group.name}: {reason_of(error)}")
                 self.findings.left_out["positions", group.name, ""] = problems[-1]
         return problems
 

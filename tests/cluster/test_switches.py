@@ -97,7 +97,7 @@ def test_the_way_back_keeps_a_group_whose_offsets_the_login_may_not_commit(move)
     move.ok("--topic", topic, *SWITCH)
     for rule in ("--operation all", "--deny --operation read"):
         administer(move.old, f"acls add --principal User:ANONYMOUS --group {topic} {rule}")
-    move.back.refused(f"refuses the positions of group {topic}", "--topic", topic, "--once")
+    move.back.refused(f"refuses the committed offsets of group {topic}", "--topic", topic, "--once")
     assert committed(move.old, topic, topic)[0] == 5
 
 

@@ -86,7 +86,7 @@ THREADS = {
     "network/server/socket_server.py": 1,
     "broker/monitoring/http/server.py": 1,
     "log/recovery/log_dir_loading.py": 1,
-    "odradek/cli/copying/places.py": 1,  # a store's calls block, and many files are under way
+    "odradek/cli/copying/locations.py": 1,  # a store's calls block, and many files are under way
     "odradek/registry/server.py": 1,  # the blocking client's calls, off the event loop
     "odradek/cluster/waiting.py": 1,  # the same for a user's event loop
     "odradek/registry/formats/pool.py": 1,  # the same for the calls on helper processes

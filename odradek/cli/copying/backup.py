@@ -9,16 +9,16 @@ from rich.filesize import decimal
 
 from odradek.cli.connection.client import bootstrap_option, cluster, command_settings
 from odradek.cli.copying.backup_metrics import ReportingCommand, outcome_written
-from odradek.cli.copying.options import selection_options, wait_option
-from odradek.cli.copying.places import (
+from odradek.cli.copying.locations import (
     catalog_of,
-    opened_place,
-    place_options,
+    location_options,
+    opened_location,
     registry_for,
     run_option,
     schema_options,
     shown_size,
 )
+from odradek.cli.copying.options import selection_options, wait_option
 from odradek.cli.copying.restore import restore
 from odradek.cli.schemas.registry_options import given
 from odradek.cli.terminal.copy_progress import copy_progress, throttle_option
@@ -48,7 +48,7 @@ _DAYS = Days(0, 36_500)
 def command() -> None:
     """Back up a cluster, and restore it with the same offsets.
 
-    PLACE is a folder, or s3://BUCKET/PREFIX with its options in --store-config.
+    LOCATION is a folder, or s3://BUCKET/PREFIX with its options in --store-config.
     """
 
 
@@ -56,7 +56,7 @@ command.add_command(restore)
 
 
 @command.command("create", cls=ReportingCommand)
-@place_options
+@location_options
 @selection_options
 @click.option(
     "--keep",
@@ -90,7 +90,7 @@ command.add_command(restore)
 @schema_options
 @bootstrap_option
 def create(
-    place: str,
+    location: str,
     store_config: Path | None,
     topics: tuple[str, ...],
     excluded: tuple[str, ...],
@@ -104,7 +104,7 @@ def create(
     no_schemas: bool,
     bootstrap_server: str,
 ) -> None:
-    """Add a run to the backup in PLACE: new records, topics, ACLs, quotas, committed offsets and schemas.
+    """Add a run to the backup in LOCATION: new records, topics, ACLs, quotas, committed offsets and schemas.
 
     A run is listed only once it has ended. Run an interrupted one again to continue it. A topic that fails is left out
     and named; the exit code is then 1, and --keep deletes nothing. It is also 1 if a topic has moved away.
@@ -116,7 +116,7 @@ def create(
         registry = registry_for("a cluster with schemas") if has_schemas else None
         with (
             umask(_OWNER_ONLY),
-            opened_place(place, store_config, creates=True) as (store, transfers),
+            opened_location(location, store_config, creates=True) as (store, transfers),
             writing(store, client.clock, chance) as writer,
             copy_progress("Backing up", client.clock) as on_progress,
         ):
@@ -156,12 +156,12 @@ def _excludes_other_runs(store: Store, chance: Chance) -> bool:
 
 
 @command.command("list")
-@place_options
+@location_options
 @run_option("List the partitions of this run.")
 @output_option
-def list_(place: str, store_config: Path | None, number: int | None) -> None:
-    """List the runs of the backup in PLACE. It needs no cluster."""
-    with opened_place(place, store_config) as (store, _):
+def list_(location: str, store_config: Path | None, number: int | None) -> None:
+    """List the runs of the backup in LOCATION. It needs no cluster."""
+    with opened_location(location, store_config) as (store, _):
         catalog = catalog_of(store)
         run = None if number is None else read_run(store, catalog.entry(number))
     if run is None:
@@ -182,15 +182,15 @@ def list_(place: str, store_config: Path | None, number: int | None) -> None:
 
 
 @command.command("check")
-@place_options
+@location_options
 @run_option("Only this run. Default: all.")
 @output_option
-def check(place: str, store_config: Path | None, number: int | None) -> None:
-    """Read every file of the backup in PLACE, and verify its checksum. It needs no cluster, and changes nothing.
+def check(location: str, store_config: Path | None, number: int | None) -> None:
+    """Read every file of the backup in LOCATION, and verify its checksum. It needs no cluster, and changes nothing.
 
     The exit code is 1 if a file is missing or damaged.
     """
-    with opened_place(place, store_config) as (store, transfers):
+    with opened_location(location, store_config) as (store, transfers):
         catalog = catalog_of(store)
         entries = catalog.runs if catalog.runs and number is None else [catalog.entry(number)]
         found = BackupCheck(store, entries)

@@ -9,6 +9,15 @@ from pathlib import Path
 import click
 
 from odradek.cli.connection.client import bootstrap_option, cluster, command_settings
+from odradek.cli.copying.locations import (
+    catalog_of,
+    location_options,
+    opened_location,
+    registry_for,
+    run_option,
+    schema_options,
+    shown_size,
+)
 from odradek.cli.copying.options import (
     ask,
     audience_of,
@@ -16,15 +25,6 @@ from odradek.cli.copying.options import (
     replication_option,
     risky_option,
     selection_options,
-)
-from odradek.cli.copying.places import (
-    catalog_of,
-    opened_place,
-    place_options,
-    registry_for,
-    run_option,
-    schema_options,
-    shown_size,
 )
 from odradek.cli.schemas.registry_options import given
 from odradek.cli.terminal.copy_progress import throttle_option
@@ -52,7 +52,7 @@ _CUT = (
 
 
 @click.command("restore")
-@place_options
+@location_options
 @run_option("The run to restore. Default: the last; the command stops if you may mean an earlier one.")
 @selection_options
 @click.option("--as", "new_name", metavar="NAME", help="Another name for the one topic of --topic.")
@@ -67,7 +67,7 @@ _CUT = (
 @schema_options
 @bootstrap_option
 def restore(
-    place: str,
+    location: str,
     store_config: Path | None,
     number: int | None,
     topics: tuple[str, ...],
@@ -84,7 +84,7 @@ def restore(
     no_schemas: bool,
     bootstrap_server: str,
 ) -> None:
-    """Restore a run of the backup in PLACE, with every record at its old offset.
+    """Restore a run of the backup in LOCATION, with every record at its old offset.
 
     It removes nothing, and refuses a topic that already has other records. A topic rejects producers until it has been
     compared with the run, and its groups have their committed offsets. Run an interrupted restore again to continue it.
@@ -97,7 +97,7 @@ def restore(
         without_grants=no_grants,
         allow_risky=allow_risky,
     )
-    with opened_place(place, store_config) as (store, transfers), cluster(bootstrap_server) as client:
+    with opened_location(location, store_config) as (store, transfers), cluster(bootstrap_server) as client:
         until_ms = None if until is None else cutoff_ms(until, "--until", client.clock.wall_ms())
         entry = (catalog := catalog_of(store)).entry(number)
         meant = replace(selection, excluded=selection.excluded | {SCHEMAS}) if no_schemas else selection

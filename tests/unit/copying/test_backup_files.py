@@ -9,7 +9,7 @@ from dataclasses import replace
 
 import pytest
 
-from odradek.cli.copying.places import opened_place
+from odradek.cli.copying.locations import opened_location
 from odradek.client.errors import CommandError
 from odradek.copying.backup import files_target
 from odradek.copying.backup.catalog import CATALOG, CatalogWriter, RunEntry, read_catalog, read_run
@@ -110,7 +110,7 @@ def test_a_folder_gets_two_syncs_for_each_partition_and_three_more_before_the_pr
 def test_the_name_of_a_new_place_is_synced(tmp_path, monkeypatch):
     synced, place = [], tmp_path / "backup"
     monkeypatch.setattr(os, "fsync", lambda fd: synced.append((os.fstat(fd).st_ino, place.is_dir())))
-    with opened_place(str(place), None, creates=True):
+    with opened_location(str(place), None, creates=True):
         assert synced == [(tmp_path.stat().st_ino, True)]
 
 

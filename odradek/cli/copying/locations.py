@@ -1,4 +1,4 @@
-"""The place of a backup, and the other options that the subcommands of `odradek backup` share."""
+"""The location of a backup, and the other options that the subcommands of `odradek backup` share."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ from odradek.schemas.registry.admin import RegistryAdmin
 _TRANSFERS = 8
 
 
-def place_options(function: F) -> F:
+def location_options(function: F) -> F:
     file = click.Path(exists=True, dir_okay=False, path_type=Path)
     help_text = f"Properties file with the options of an S3 store, such as {SETTING}.region."
-    return click.argument("place")(click.option("--store-config", type=file, help=help_text)(function))
+    return click.argument("location")(click.option("--store-config", type=file, help=help_text)(function))
 
 
 def schema_options(function: F) -> F:
@@ -41,23 +41,25 @@ def run_option(help_text: str) -> Callable[[F], F]:
 
 
 @contextmanager
-def opened_place(place: str, store_config: Path | None, *, creates: bool = False) -> Iterator[tuple[Store, Executor]]:
+def opened_location(
+    location: str, store_config: Path | None, *, creates: bool = False
+) -> Iterator[tuple[Store, Executor]]:
     """The store, and threads for its transfers. Failures inside the block become a CommandError."""
-    if not place:
-        raise CommandError("PLACE must not be empty", exit_code=2)
-    if "://" not in place:
-        folder = Path(place).absolute()
+    if not location:
+        raise CommandError("LOCATION must not be empty", exit_code=2)
+    if "://" not in location:
+        folder = Path(location).absolute()
         try:
             if creates and not folder.is_dir():
                 folder.mkdir(exist_ok=True)  # without its parents, which may be a disk that is not mounted
                 with suppress(PermissionError):  # a parent that may be written, but not read
                     fsync_directory(folder.parent)
         except FileNotFoundError:
-            raise CommandError(f"cannot create the folder {place}: its parent must exist") from None
+            raise CommandError(f"cannot create the folder {location}: its parent must exist") from None
         except OSError as error:
-            raise CommandError(f"cannot create the folder {place}: {error.strerror}") from None
-        place = folder.as_uri()
-    with opened(store_settings(place, store_config)) as store:
+            raise CommandError(f"cannot create the folder {location}: {error.strerror}") from None
+        location = folder.as_uri()
+    with opened(store_settings(location, store_config)) as store:
         transfers = ThreadPoolExecutor(_TRANSFERS, "backup-transfer")
         try:
             yield store, transfers
