@@ -117,8 +117,10 @@ def test_a_failover_asks_before_it_opens_a_stale_copy_and_tells_each_age(move):
     assert (fail_over(move.new, "--allow-risky").code, move.is_open(stale)) == (0, True)
 
 
-def test_a_follower_stores_the_age_of_its_copies_when_the_source_is_lost(move, follow):
-    topic = move.topic()
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+def test_a_follower_stores_the_age_of_its_copies_when_the_source_is_lost(move, follow, policy):
+    topic = move.topic(0, configs={"cleanup.policy": policy})
+    assert not wire.produce(move.old.brokers[0], topic, wire.batch([b"v"], keys=[b"k"])).error_code
     port = follow(move.old.bootstrap, move.new.bootstrap, "--request-timeout-ms", "2000")
     eventually(lambda: port.ready()["code"] == 200 and origin_of(move.new, topic).has_caught_up, port.said)
     noted_ms = origin_of(move.new, topic).complete_ms
@@ -298,6 +300,28 @@ def test_a_follower_deletes_no_compacted_copy_and_marks_one_that_has_missed_a_to
     move.ok("--once", "--topic", "missed")
     move.write("missed", 1, b"later")
     eventually(lambda: set(values(move.new, "missed")) - {b"v"} == {b"later"} and not port["lacks"], port.said)
+
+
+def test_a_follower_fills_the_copy_of_an_idle_topic_again_after_a_deletion_or_an_interrupted_repair(move, follow):
+    topic = move.topic()
+    move.ok("--once")
+    set_origin(move.new, topic, replace(origin_of(move.new, topic), may_lack=True))
+    port = follow(move.old.bootstrap, move.new.bootstrap)
+
+    def repair():
+        with mock.patch.object(rounds.Copier, "catch_up", side_effect=Killed), pytest.raises(Killed):
+            move.run("--once", "--topic", topic)
+
+    def is_filled_again():
+        with move.new.client() as client:
+            copy = client.metadata([topic]).topics[topic]
+        return copy.partitions and copy.topic_id != earlier and port.ready()["code"] == 200 and move.end(topic) == 10
+
+    for lose in (repair, lambda: administer(move.new, f"topics delete {topic}")):
+        eventually(lambda: port.ready()["code"] == 200, port.said)
+        earlier = id_of(move.new, topic)
+        lose()
+        eventually(is_filled_again, port.said)
 
 
 @pytest.mark.parametrize("selection", [(), ("--topic", "orders,job-*")], ids=["all", "a pattern"])

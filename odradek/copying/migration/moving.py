@@ -187,14 +187,16 @@ class Migration:
     def note_progress(self, precision_ms: int = 0) -> None:
         """Store what a later command cannot see in the copies. Their age is stored only with this precision.
 
-        It then neither takes a compacted topic afresh without need, nor takes a deleted marker for a lost record.
+        It then neither takes a compacted topic afresh without need, nor takes a deleted marker for a lost record. For
+        that, the age is also kept within a hundredth of the tombstones' lifetime.
         """
 
         def noted(name: str, old: Filling) -> Filling:
             topic, began_ms = self.copier.topics.get(name), self._rounds[name][1]
             ends = self.copier.checked_ends(name) if topic else old.checked_ends
             new = replace(old, checked_ends=ends, has_caught_up=True, peer=self._cluster_id)
-            is_due = new != old or began_ms - old.complete_ms >= precision_ms or (topic and topic.is_compacted)
+            limit_ms = precision_ms if topic is None or topic.tombstone_ms is None else topic.tombstone_ms // 100
+            is_due = new != old or began_ms - old.complete_ms >= min(precision_ms, limit_ms)
             return replace(new, complete_ms=began_ms) if is_due else old
 
         ids = {name: topic_id for name, (topic_id, _) in self._rounds.items() if name not in self.transfer.recreated}

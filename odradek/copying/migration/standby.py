@@ -140,7 +140,14 @@ class Standby:
             surveys.stop()
 
     def _change_over(self, before: Plan, plan: Plan) -> None:
-        """Retry the failed topics. A copier is replaced if what it remembers of a topic has changed."""
+        """Retry the failed topics. A copier is replaced if what it remembers of a topic has changed.
+
+        It forgets a copy that has been deleted, which it would otherwise take for complete until the next record.
+        """
+        old, new = before.present.topics, plan.present.topics
+        anew = {it for it in plan.admitted if it not in new or old.get(it, new[it]).topic_id != new[it].topic_id}
+        self.migration.transfer.recreated.update(anew)
+        self.migration.copier.select(plan.admitted - anew)
         if _remembered(before).items() <= _remembered(plan).items():
             self.migration.copier.retry()
         else:
