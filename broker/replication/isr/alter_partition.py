@@ -11,6 +11,7 @@ import logging
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import Protocol
 
 from odradek.broker.replication.isr.state import LeaderAndIsr, LeaderRecoveryState
@@ -31,6 +32,11 @@ from odradek.timer.scheduler import Scheduler
 logger = logging.getLogger("broker.replication.isr.alter_partition")
 
 RETRY_BACKOFF_MS = 50
+UNKNOWN_ID_BACKOFF_MS = 1_000
+"""How long UNKNOWN_TOPIC_ID is held back, since the leader then asks again.
+
+A controller below protocol 2.8 knows no ids, and its first LeaderAndIsr makes the leader ask by name.
+"""
 _WITHOUT_TOPIC_IDS = 1
 
 AlterPartitionCallback = Callable[["LeaderAndIsr | ErrorCode"], None]
@@ -148,7 +154,10 @@ class AlterPartitionManager:
                 self._scheduler.schedule_once("send-alter-partition", self._maybe_send, delay_ms=RETRY_BACKOFF_MS)
         for callback, answer in settled:
             try:
-                callback(answer)
+                if answer is ErrorCode.UNKNOWN_TOPIC_ID:
+                    self._scheduler.schedule_once("unknown-topic-id", partial(callback, answer), UNKNOWN_ID_BACKOFF_MS)
+                else:
+                    callback(answer)
             except Exception:
                 logger.exception("failed to handle an AlterPartition response")
         if complete:

@@ -141,7 +141,6 @@ def test_what_an_error_says_of_the_proposal(code: ErrorCode) -> None:
         expected = E.REFUSED
     elif code.name in (
         "UNKNOWN_TOPIC_OR_PARTITION",
-        "UNKNOWN_TOPIC_ID",
         "FENCED_LEADER_EPOCH",
         "INVALID_UPDATE_VERSION",
         "INVALID_REQUEST",
