@@ -143,7 +143,6 @@ NOT_HONOURED: dict[str, Unkept] = {
 
 _OWN_CLASS = r"\w+(\.\w+)*:\w+"
 _SERVER_HANDLER = "sasl.server.callback.handler.class"
-_PROTOCOL_VERSION = "inter.broker.protocol.version"
 _CLASSES = {
     **dict.fromkeys(
         ("ssl.keymanager.algorithm", "ssl.trustmanager.algorithm"),

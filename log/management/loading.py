@@ -10,7 +10,6 @@ from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from odradek.log.directory.log_dir import LogDir
 from odradek.log.errors import LogError, StorageError
@@ -34,9 +33,6 @@ from odradek.log.recovery.journal_replay import Replay
 from odradek.log.recovery.loader import LoadOptions, open_log
 from odradek.log.recovery.log_dir_loading import LoadProgress, load_log_dir, replay_journal
 from odradek.log.topic_partition import TopicPartition
-
-if TYPE_CHECKING:
-    pass
 
 
 class LogLoading:
