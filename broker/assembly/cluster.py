@@ -28,8 +28,9 @@ from odradek.broker.requests.dispatcher import Dispatcher
 from odradek.broker.requests.fetch.isolation import end_waits
 from odradek.broker.requests.parking import Cause
 from odradek.broker.requests.registry import handlers_for
-from odradek.controller.channel.manager import ChannelManager, LocalAddress
+from odradek.controller.channel.manager import ChannelManager
 from odradek.controller.channel.manager import connector as broker_connector
+from odradek.controller.channel.own_broker import LocalAddress
 from odradek.controller.config import ControllerConfig
 from odradek.controller.controller import Controller
 from odradek.controller.feature_levels import FEATURES
@@ -137,7 +138,10 @@ def _note_registration(context: BrokerContext, broker_epoch: int) -> None:
 
 
 def hand_over_leadership(
-    context: BrokerContext, session: KazooSession, together: Mapping[int, int] | None = None
+    context: BrokerContext,
+    session: KazooSession,
+    local_address: LocalAddress,
+    together: Mapping[int, int] | None = None,
 ) -> None:
     context.replica_manager.membership.is_leaving = True
     wrap = context.peer_security.to_controller
@@ -150,6 +154,7 @@ def hand_over_leadership(
         together,
         check=context.peer_check,
         is_zookeeper_away=lambda: session.is_overdue,
+        local_address=local_address,
     )
 
 

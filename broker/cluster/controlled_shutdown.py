@@ -6,14 +6,17 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Mapping
+from contextlib import closing
+from typing import cast
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.controller.channel.own_broker import Address, LocalAddress, to_own_broker
 from odradek.network.client.peer_check import PeerCheck
 from odradek.network.client.peer_connection import PeerConnection
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.machine_tags import StoppingBroker, StoppingBrokers
-from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest
+from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest, ControlledShutdownResponse
 from odradek.network.protocol.replica_tags import tags_of
 from odradek.network.socket_wrappers import ConnectionFailed, SocketWrapper
 from odradek.reporting.plurals import first_few
@@ -36,6 +39,7 @@ def controlled_shutdown(
     *,
     check: PeerCheck | None = None,
     is_zookeeper_away: Callable[[], bool] = lambda: False,
+    local_address: LocalAddress = lambda listener: None,
 ) -> bool:
     """Try up to `controlled.shutdown.max.retries` times; returns whether this broker leads nothing any more. `wrap`
     secures the connection to the controller. `together` has the epochs of the brokers that stop with this one.
@@ -50,7 +54,9 @@ def controlled_shutdown(
             logger.warning("giving up the controlled shutdown: ZooKeeper has been unreachable for a session timeout")
             return False
         asked = metadata_cache.controller_id
-        outcome = _attempt(config, metadata_cache, broker_epoch(), clock, wrap, check, together, is_zookeeper_away)
+        outcome = _attempt(
+            config, metadata_cache, broker_epoch(), clock, wrap, check, together, is_zookeeper_away, local_address
+        )
         if outcome:
             logger.info("controlled shutdown succeeded")
             return True
@@ -76,6 +82,7 @@ def _attempt(
     check: PeerCheck | None,
     together: Mapping[int, int] | None,
     is_zookeeper_away: Callable[[], bool],
+    local_address: LocalAddress,
 ) -> bool | None:
     """Whether the broker leads nothing any more; None if no controller has served the request."""
     listener = config.control_plane_listener_name or config.inter_broker_listener_name
@@ -88,17 +95,17 @@ def _attempt(
         stopping = [StoppingBroker(broker_id=broker, broker_epoch=epoch) for broker, epoch in together.items()]
         request.unknown_tags = tags_of(StoppingBrokers(brokers=stopping))
     timeout_ms = config.get_int("controller.socket.timeout.ms")
-    connection = PeerConnection(
-        node.host,
-        node.port,
-        str(config.broker_id),
-        clock,
-        timeout_ms,
-        timeout_ms,
-        wrap=wrap,
-        check=check,
-        broker_id=node.id,
-    )
+
+    def at(address: Address, connect_ms: int, secure: SocketWrapper | None) -> PeerConnection:
+        client_id = str(config.broker_id)
+        return PeerConnection(
+            *address, client_id, clock, connect_ms, timeout_ms, wrap=secure, check=check, broker_id=node.id
+        )
+
+    if node.id == config.broker_id:
+        connection = to_own_broker(at, (node.host, node.port), local_address(listener), timeout_ms, wrap)
+    else:
+        connection = at((node.host, node.port), timeout_ms, wrap)
 
     def look() -> int:
         if is_zookeeper_away() or metadata_cache.controller_node(listener) != node:
@@ -108,8 +115,8 @@ def _attempt(
     watch = Worker("controlled-shutdown-watch", look, clock)
     watch.start()
     try:
-        with connection:
-            response = connection.call(request, _VERSION)
+        with closing(connection):
+            response = cast(ControlledShutdownResponse, connection.call(request, _VERSION))
     except (ConnectionFailed, ProtocolError) as error:
         logger.info("controlled shutdown request to controller %d failed: %s", node.id, error)
         return None

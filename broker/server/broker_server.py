@@ -460,7 +460,7 @@ class BrokerServer:
             self._stop_everything()
 
     def _hand_over(self) -> None:
-        hand_over_leadership(self.context, self.session)
+        hand_over_leadership(self.context, self.session, self.socket_server.local_address)
 
     def _is_candidate(self) -> bool:
         """Whether the broker may become the controller. One that stops together with others may not."""

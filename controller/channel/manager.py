@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from odradek.controller.channel.interface import BrokerConnection, ResponseCallback
-from odradek.controller.channel.own_broker import ADVERTISED_CONNECT_MS, OwnBrokerConnection
+from odradek.controller.channel.own_broker import Address, LocalAddress, to_own_broker
 from odradek.controller.config import ControllerConfig
 from odradek.controller.zk.znodes.payloads import BrokerInfo
 from odradek.network.client.connection import CorrelationIds
@@ -38,8 +38,6 @@ RETRY_BACKOFF_MS = 100
 
 
 Connect = Callable[[BrokerInfo], BrokerConnection]
-LocalAddress = Callable[[str], tuple[str, int] | None]
-"""Where this process reaches one of its own listeners, if that is bound."""
 
 
 class BrokerChannel:
@@ -234,8 +232,7 @@ def connector(
         if endpoint is None:
             raise OSError(f"broker {broker.id} has no listener {config.control_listener}")
 
-        def at(address: tuple[str, int], connect_timeout_ms: int) -> PeerConnection:
-            """Whatever the address, TLS and Kerberos expect the advertised name."""
+        def at(address: Address, connect_timeout_ms: int, secure: SocketWrapper | None) -> PeerConnection:
             return PeerConnection(
                 *address,
                 str(config.broker_id),
@@ -243,16 +240,15 @@ def connector(
                 connect_timeout_ms,
                 config.request_timeout_ms,
                 correlation_ids=ids.setdefault(broker.id, CorrelationIds()),
-                wrap=None if wrap is None else lambda sock, _: wrap(sock, endpoint.host),
+                wrap=secure,
                 check=check,
                 broker_id=broker.id,
                 openings=openings,
             )
 
         advertised, timeout_ms = (endpoint.host, endpoint.port), config.controller_socket_timeout_ms
-        if broker.id != config.broker_id or (local := local_address(config.control_listener)) == advertised:
-            return at(advertised, timeout_ms)
-        first = at(advertised, min(timeout_ms, ADVERTISED_CONNECT_MS))
-        return first if local is None else OwnBrokerConnection(first, at(local, timeout_ms))
+        if broker.id != config.broker_id:
+            return at(advertised, timeout_ms, wrap)
+        return to_own_broker(at, advertised, local_address(config.control_listener), timeout_ms, wrap)
 
     return connect

@@ -1,6 +1,7 @@
-"""The controller's connection to its own broker, which works even if the advertised address does not lead there.
+"""A connection between the controller and its own broker, which works even if the advertised address does not.
 
-A Kubernetes Service leads only to ready pods, and a broker is ready only once it has the controller's metadata.
+A Kubernetes Service leads only to ready pods, and a broker is ready only once it has the controller's metadata. When
+the broker stops, its Service may be gone already.
 
 The advertised address is tried first, because the controller's own IP address depends on the route, and ACLs and
 connection limits may name it.
@@ -9,10 +10,11 @@ connection limits may name it.
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
-from odradek.network.socket_wrappers import ConnectionFailed
+from odradek.network.socket_wrappers import ConnectionFailed, SocketWrapper
 
 if TYPE_CHECKING:
     from odradek.controller.channel.interface import BrokerConnection
@@ -20,8 +22,26 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("controller.channel.own_broker")
 
-ADVERTISED_CONNECT_MS: Final = 3_000
+Address = tuple[str, int]
+LocalAddress = Callable[[str], Address | None]
+"""Where this process reaches one of its own listeners, if that is bound."""
+Connector = Callable[[Address, int, SocketWrapper | None], "BrokerConnection"]
+"""Makes a connection to an address, with a time limit for connecting, and with TLS or SASL."""
+
+_ADVERTISED_CONNECT_MS: Final = 3_000
 """How long connecting to the advertised address may take, since a Service without pods may drop all packets."""
+
+
+def to_own_broker(
+    at: Connector, advertised: Address, local: Address | None, connect_ms: int, wrap: SocketWrapper | None
+) -> BrokerConnection:
+    """Make a connection to this process's listener. At either address, TLS and Kerberos expect the advertised name."""
+    if local == advertised:
+        return at(advertised, connect_ms, wrap)
+    first = at(advertised, min(connect_ms, _ADVERTISED_CONNECT_MS), wrap)
+    if local is None:
+        return first
+    return OwnBrokerConnection(first, at(local, connect_ms, wrap and (lambda sock, _: wrap(sock, advertised[0]))))
 
 
 class OwnBrokerConnection:

@@ -117,7 +117,7 @@ class SupervisedServer(BrokerServer):
         """The broker asks who else stops, because systemd signals every process of a unit itself."""
         self._announce(Phase.STOPPING)
         try:
-            hand_over_leadership(self.context, self.session, self._reply.stopping)
+            hand_over_leadership(self.context, self.session, self.socket_server.local_address, self._reply.stopping)
         finally:
             self._announce(Phase.HANDED_OVER)
         wait_until(lambda: not self._reply.is_handing_over, self.clock, _OTHERS_MS)

@@ -14,6 +14,7 @@ from odradek.timer.clock import SystemClock
 from tests.support.certificates import Authority, of_listener, server_settings
 from tests.support.cluster import HOST
 from tests.support.machines import Machine
+from tests.support.polling import eventually
 from tests.unit.broker.in_process import in_process_broker
 
 LOGIN = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b" user_a="b";'
@@ -35,12 +36,14 @@ def closing_port():
         server.shutdown()
 
 
-def test_a_broker_is_ready_although_its_advertised_address_refuses_connections(machine):
+def test_a_broker_starts_and_stops_although_its_advertised_address_refuses_connections(machine):
     with socket.socket() as refusing:
         refusing.bind((HOST, 0))
         machine.settings["advertised.listeners"] = f"PLAINTEXT://{HOST}:{refusing.getsockname()[1]}"
         machine.start()
-    assert "uses its own broker's local address" in machine.log
+        eventually(lambda: "uses its own broker's local address" in machine.log, lambda: machine.log)
+        machine.stop()
+    assert "controlled shutdown succeeded" in machine.log
 
 
 def test_the_controller_expects_the_advertised_name_in_the_certificate_and_logs_in(machine, closing_port, tmp_path):
@@ -56,7 +59,7 @@ def test_the_controller_expects_the_advertised_name_in_the_certificate_and_logs_
         "super.users": "User:a",
     }
     machine.start()
-    assert "uses its own broker's local address" in machine.log
+    eventually(lambda: "uses its own broker's local address" in machine.log, lambda: machine.log)
 
 
 def test_a_request_that_is_denied_at_the_local_address_is_not_taken_as_delivered(tmp_path, chroot, closing_port):
