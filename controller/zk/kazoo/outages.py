@@ -30,6 +30,7 @@ class ServerNews:
 
     def __init__(self, clock: Clock) -> None:
         self._news = News(clock)
+        self._kazoos_lines = News(clock)
         self._clock = clock
         self.heard_ns = clock.monotonic_ns()
         """When a server last responded. Lock-free: it is replaced as a whole."""
@@ -61,6 +62,7 @@ class ServerNews:
         """Note a connection to the server, and log it if the server was unreachable."""
         self.heard()
         self._refusals.clear()
+        self._kazoos_lines = News(self._clock)  # or the next outage would not name a cause that this one had
         if self._news.is_over(server):
             logger.info("ZooKeeper at %s is reachable again", server)
 
@@ -79,8 +81,8 @@ class ServerNews:
         self._news.is_over(_HANDSHAKE)
 
     def is_new(self, text: str) -> bool:
-        """Whether a line of kazoo's was not there lately."""
-        return self._news.is_new(("kazoo", text))
+        """Whether a line of kazoo's was not there lately, since the last connection."""
+        return self._kazoos_lines.is_new(text)
 
 
 class KazooLog(logging.LoggerAdapter[logging.Logger]):

@@ -82,6 +82,13 @@ def test_a_server_that_returns_empty_is_named(tmp_path, caplog):
         running.stop()
 
 
+def test_a_second_outage_names_its_cause_again():
+    news = ServerNews(ManualClock())
+    assert [news.is_new("Cannot resolve a"), news.is_new("Cannot resolve a")] == [True, False]
+    news.connected("a:2181")
+    assert news.is_new("Cannot resolve a")
+
+
 def test_what_else_kazoo_says_is_said_once(caplog: pytest.LogCaptureFixture) -> None:
     clock = ManualClock()
     log = KazooLog(ServerNews(clock))
