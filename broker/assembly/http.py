@@ -70,7 +70,7 @@ def await_rejoining(context: BrokerContext, scheduler: Scheduler, health: Health
         partitions, lag = context.replica_manager.partitions, context.replica_manager.fetchers.largest_lag
         rejoining = Rejoining(partitions, lag, context.metadata_cache, scheduler, context.clock)
         health.catching_up = rejoining.problem
-        health.add_warning(OUTSIDE_ISRS, lambda: rejoining.warning)
+        health.add_warning(OUTSIDE_ISRS, rejoining.warning)
         rejoining.review()
 
 

@@ -17,7 +17,6 @@ The broker waits only once. A replica that leaves its ISR later does not make it
 from __future__ import annotations
 
 import math
-import threading
 from collections import defaultdict
 from collections.abc import Callable
 from typing import Final
@@ -36,18 +35,20 @@ _PROGRESS_MS: Final = 5_000
 _NAMED: Final = 3
 _CATCHING_UP: Final = "catching up"
 _UNTOLD: Final = "waiting for the controller"
+_AWAITED: Final = (_CATCHING_UP, _UNTOLD)
 
 
 class Rejoining:
-    """Reviews the replicas until none is left outside its ISR. Thread-safe; only `review` may block."""
+    """Follows the replicas until none is left outside its ISR.
+
+    Only the timer's `review` shortens the list of replicas, and only it may block. Any thread may ask how the listed
+    ones stand at this moment.
+    """
 
     def __init__(
         self, partitions: Partitions, lag: Callable[[], float], cache: MetadataCache, scheduler: Scheduler, clock: Clock
     ) -> None:
         """`lag` gives the largest lag of this broker's followers."""
-        self._problem: str | None = "the controller has not described all partitions yet"
-        self.warning: str | None = None
-        """The replicas that have stayed outside their ISRs since the start, and for which the broker does not wait."""
         self._partitions = partitions
         self._lag = lag
         self._least_lag, self._progress_ms = math.inf, 0
@@ -56,31 +57,47 @@ class Rejoining:
         self._clock = clock
         self._left: list[TopicPartition] | None = None
         self._is_slow = False
-        self._lock = threading.Lock()
+        self._has_waited = False
 
     def problem(self) -> str | None:
-        """Why the broker has to wait at this moment. Once it is None, it stays so."""
-        with self._lock:
-            self._update()
-            return self._problem
+        """Why the broker has to wait. Once it is None, it stays so."""
+        if self._has_waited:
+            return None
+        if (outside := self._outside()) is None:
+            return "the controller has not described all partitions yet"
+        if (found := _summary({tp: why for tp, why in outside.items() if why in _AWAITED})) is None:
+            self._has_waited = True
+        return found
+
+    def warning(self) -> str | None:
+        """The replicas that have stayed outside their ISRs since the start, and for which the broker does not wait."""
+        outside = self._outside() or {}
+        return _summary({tp: why for tp, why in outside.items() if self._has_waited or why not in _AWAITED})
 
     def review(self) -> None:
-        """Look at the disks and the replicas, and have that repeated while a replica is left."""
+        """Look at the disks, forget the replicas that have rejoined, and have that repeated while one is left."""
         self._is_slow = self._is_held_by_slow_disk()
-        self.problem()
+        if (outside := self._outside()) is not None:
+            self._left = list(outside)
+            self.problem()  # the wait ends even if nobody asks
         if self._left != []:
             self._scheduler.schedule_once("rejoining replicas", self.review, _REVIEW_MS)
 
-    def _update(self) -> None:
-        if self._left is None and self._cache.is_complete:
-            topics = self._cache.snapshot.topics
-            self._left = [TopicPartition(name, number) for name in topics for number in topics[name]]
-        if self._left is not None:
-            snapshot, is_slow = self._cache.snapshot, self._is_slow
-            reasons = {tp: reason for tp in self._left if (reason := self._why_outside(tp, snapshot, is_slow))}
-            awaited = {tp: why for tp, why in reasons.items() if self._problem and why in (_CATCHING_UP, _UNTOLD)}
-            self.warning = _summary({tp: why for tp, why in reasons.items() if tp not in awaited})
-            self._left, self._problem = list(reasons), _summary(awaited)
+    def _outside(self) -> dict[TopicPartition, str] | None:
+        """Why each listed replica is outside its ISR; None while the broker does not know all its replicas."""
+        left, own = self._left, self._cache.broker_id
+        if left is None and not self._cache.is_complete:
+            return None
+        snapshot = self._cache.snapshot
+        if left is None:
+            # The metadata has them before the controller's LeaderAndIsr has reached an empty disk.
+            left = [
+                TopicPartition(name, number)
+                for name, partitions in snapshot.topics.items()
+                for number, told in partitions.items()
+                if own in told.replicas
+            ]
+        return {tp: why for tp in left if (why := self._why_outside(tp, snapshot))}
 
     def _is_held_by_slow_disk(self) -> bool:
         """Whether a disk is slow, and the lag has stopped falling. Leaders hear only of the slowest disk."""
@@ -92,7 +109,7 @@ class Rejoining:
             self._least_lag, self._progress_ms = lag, now_ms
         return now_ms - self._progress_ms >= _PROGRESS_MS
 
-    def _why_outside(self, tp: TopicPartition, snapshot: MetadataSnapshot, is_slow: bool) -> str | None:
+    def _why_outside(self, tp: TopicPartition, snapshot: MetadataSnapshot) -> str | None:
         """Why this broker's replica is not in sync. None if it is, or if it does not count."""
         own, told = self._cache.broker_id, snapshot.partition(*tp)
         if told is None or own not in told.replicas or told.leader not in snapshot.brokers:
@@ -108,7 +125,7 @@ class Rejoining:
             return None
         if not has_room(log):
             return "on a full disk"
-        return "on a slow disk" if is_slow else _CATCHING_UP
+        return "on a slow disk" if self._is_slow else _CATCHING_UP
 
 
 def _summary(reasons: dict[TopicPartition, str]) -> str | None:
