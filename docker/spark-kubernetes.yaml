@@ -39,7 +39,7 @@ data:
             - weight: 100
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
-                labelSelector: {matchLabels: {app: odradek}}
+                labelSelector: {matchLabels: {app.kubernetes.io/name: odradek, app.kubernetes.io/component: broker}}
       containers:
         - name: executor
           image: registry.example/odradek-spark:1

@@ -35,6 +35,11 @@ class Layout:
         return self.runtime / "effective.properties"
 
     @property
+    def client_file(self) -> Path:
+        """The settings of the commands in a pod of the Helm chart, which names it in ODRADEK_COMMAND_CONFIG."""
+        return self.runtime / "client.properties"
+
+    @property
     def status(self) -> Path:
         """What the broker reports to the health check."""
         return self.runtime / "status.json"

@@ -54,6 +54,8 @@ class Plan:
     """Whether the container runs its own ZooKeeper."""
     cluster_id: str | None = None
     scram_users: dict[str, str] = field(default_factory=dict)
+    keeps_changed_users: bool = False
+    """Whether `scram_users` are written only into a new cluster, and not at every start."""
     topics: list[Topic] = field(default_factory=list)
     is_kraft: bool = False
     """Whether the service was written as a KRaft node."""

@@ -148,13 +148,9 @@ class Service:
 
 
 def _prepare_zookeeper(plan: Plan, zk: ZkClient) -> None:
-    """Write what a broker needs in ZooKeeper before it starts, such as the SCRAM users.
-
-    Users are written at every start, as Bitnami's image does in ZooKeeper mode. In KRaft mode it writes them only once,
-    so on the embedded ZooKeeper a changed password or a deleted user stays that way.
-    """
+    """Write what a broker needs in ZooKeeper before it starts, such as the SCRAM users."""
     stored_id = zk.cluster_id()
-    if stored_id is None or not plan.embedded:
+    if stored_id is None or not plan.keeps_changed_users:
         credentials = [
             new_password(user, mechanism, password, _ITERATIONS)
             for user, password in plan.scram_users.items()

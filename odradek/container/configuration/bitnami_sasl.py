@@ -35,6 +35,7 @@ def secure_listeners(plan: Plan) -> None:
             plan.notes.append(f"KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS have no effect: {why}")
         return
     plan.add_defaults({_MECHANISMS: ",".join(_GENERATED), _INTER_BROKER_MECHANISM: "PLAIN"})
+    plan.keeps_changed_users = plan.embedded  # in KRaft mode, Bitnami's image writes them only once
     jaas = _jaas_file(plan)
     contexts = {name: jaas.context(f"{name.lower()}.KafkaServer", "KafkaServer") for name in secured}
     has_own_jaas = any(contexts.values()) or any(key.endswith(".sasl.jaas.config") for key in plan.settings)

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from odradek.container.configuration import (
     bitnami_sasl,
     bitnami_tls,
+    chart,
     compose,
     images,
     java_options,
@@ -34,6 +35,7 @@ _STEPS: tuple[Callable[[Plan], None], ...] = (
     variables.run_commands,
     variables.note_unused,
     mounted.read_server_properties,
+    chart.apply_values,
     translation.apply_variables,
     compose.apply_settings,
     compose.refuse_to_open,

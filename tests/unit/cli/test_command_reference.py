@@ -21,7 +21,7 @@ def test_the_page_is_what_the_parser_says() -> None:
 
 
 def test_every_variable_is_on_the_page() -> None:
-    internal = re.compile("ODRADEK_(PARENT_.*|CONTROL_TOKEN|COMPLETE)")  # between our own processes, and click's
+    internal = re.compile("ODRADEK_(PARENT_.*|CHART|CONTROL_TOKEN|COMPLETE)")  # between our own processes, and click's
     files = [path for folder in ("broker", "odradek", "spark_jobs") for path in (ROOT / folder).rglob("*.py")]
     read = {name for path in files for name in re.findall(r'"(ODRADEK_[A-Z_]+)"', path.read_text())}
     assert "ODRADEK_PROFILE" in read
