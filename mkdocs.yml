@@ -98,6 +98,7 @@ nav:
       - Installing a cluster: operations/installation.md
       - Cluster files: operations/cluster-file.md
       - Troubleshooting: operations/troubleshooting.md
+      - Kubernetes: operations/kubernetes.md
       - Container image: operations/image.md
       - Compose cluster: operations/compose.md
       - Embedded ZooKeeper: operations/zookeeper.md

@@ -83,6 +83,7 @@ LONG_SUITES = {
     "spark_jobs/": "clients",
     "odradek/copying/ odradek/cluster_file/": "reference spark",
     "docker/ odradek/container/": "container docker migration",
+    "docker/ odradek/container/ broker/replication/health/ docs/operations/kubernetes.md": "kubernetes",
     "compose.yaml .dockerignore docker/ docs/start/compose.md": "first-hour",
     "README.md docs/ docker/monitoring/": "operations site",
     "pyproject.toml hatch_build.py .editable tests/constraints.txt": "dependencies installation",

@@ -40,6 +40,7 @@ SHARING_FIXTURES = {
     **{f"spark/test_{name}.py": "Spark session" for name in ("batch", "sink", "stream")},
     **{f"contract/test_{name}.py": "Kafka with ACLs" for name in ("acl_matrix", "acls", "quotas")},
     **{f"docker/test_{name}.py": "Docker engine" for name in ("cluster", "spark_kubernetes")},
+    **{f"kubernetes/test_{name}.py": "Kubernetes" for name in ("chart", "image")},
 }
 """Files that run on one worker: the JVM of their session fixture starts once, and no two Docker engines meet."""
 
