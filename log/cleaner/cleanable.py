@@ -76,7 +76,9 @@ def log_to_clean(log: PartitionLog, offsets: OffsetsToClean, now_ms: int) -> Log
     end_segment = segments.floor(uncleanable) or segments.active
     end = end_segment.base_offset
     dirty_segments = segments.between(min(offsets.first_dirty_offset, end), end)
-    clean_bytes = sum(s.size for s in segments if s.base_offset < offsets.first_dirty_offset)
+    # The segment in which a full map ended the last pass is only dirty, or its rest might never be worth cleaning.
+    clean_end = dirty_segments[0].base_offset if dirty_segments else offsets.first_dirty_offset
+    clean_bytes = sum(s.size for s in segments if s.base_offset < clean_end)
     cleanable_bytes = sum(s.size for s in dirty_segments)
     delay = _compaction_delay(log, offsets.first_dirty_offset, now_ms)
     return LogToClean(

@@ -228,6 +228,14 @@ def test_a_full_map_stops_early_and_the_next_pass_goes_on(harness: Harness) -> N
     assert sorted(value for _, _, value in _pairs(log)) == sorted(b"v%d" % i for i in range(10, 20))  # type: ignore[type-var]
 
 
+def test_a_segment_that_was_mapped_in_part_stays_due(harness):
+    log = _open(harness)
+    _put(log, (b"a", b"1"), (b"b", b"2"))
+    log.roll()
+    now = harness.clock.wall_ms()
+    assert [is_candidate(log_to_clean(log, cleanable_offsets(log, end, now), now)) for end in (1, 2)] == [True, False]
+
+
 keys = st.sampled_from([b"a", b"b", b"c", b"d"])
 steps = st.lists(
     st.one_of(
