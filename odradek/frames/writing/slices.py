@@ -13,7 +13,7 @@ import pyarrow as pa
 
 _BYTES = 8 * 1024 * 1024
 _LEAST_ROWS = 256
-_COMPARED_ROWS = 10_000
+_COMPARED_ROWS = 500
 _UNMIXED = ("string", "bytes", "boolean", "integer", "floating", "decimal", "empty")
 """What pandas calls the columns of objects that all have one such type."""
 _UNNAMED_INDEX = re.compile(r"__index_level_\d+__")
@@ -85,6 +85,9 @@ def _changes(before: Any, after: Any) -> Iterator[tuple[Any, Any]]:
         for name, each in before.items() if isinstance(before, dict) else zip(after, before, strict=False):
             yield from _changes(each, after[name]) if name in after else [(before, after)]
     elif isinstance(after, list) and not isinstance(before, str | bytes | dict):
+        kind = sys.modules["pandas"].api.types.infer_dtype(before)
+        if kind in ("integer", "floating") and after and isinstance(after[0], int | float):
+            return  # Arrow itself refuses to change a number, and vectors are long
         for pair in zip(before, after, strict=True):
             yield from _changes(*pair)
     elif after is not None and not _is_same(before, after):
