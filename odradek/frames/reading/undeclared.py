@@ -42,7 +42,8 @@ class Undeclared:
                 for each in kind
             }
             self.left_out += [(*prefix, name) for name in others]
-            return {"properties": own | {name: {} for name in others}, "additionalProperties": NOTHING}
+            own |= {name: self._closed(each, each, ()) for name, each in others.items()}
+            return {"properties": own, "additionalProperties": NOTHING}
         if pa.types.is_map(kind):
             item = written.item_type if pa.types.is_map(written) else pa.null()
             return {"additionalProperties": self._closed(kind.item_type, item, (*prefix, "value"))}
@@ -57,9 +58,9 @@ def _paths(node: Node, value: Any, path: str) -> Iterator[str]:
         return
     if node is NOTHING:
         yield path[1:]
-    elif "items" in node:
+    elif "items" in node and isinstance(value, list):
         yield from (found for each in value for found in _paths(node["items"], each, path))
-    elif node:
+    elif "additionalProperties" in node and isinstance(value, dict):
         for name, each in value.items():
             inner = node.get("properties", {}).get(name, node["additionalProperties"])
             yield from _paths(inner, each, f"{path}.{name}")

@@ -9,7 +9,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from odradek.frames.schemas.columnar.arrays import assembled, items_of, valid_of
-from odradek.frames.schemas.encoding.values import in_field
+from odradek.frames.schemas.encoding.values import fits_float, in_field
 from odradek.frames.schemas.protobuf.nanoseconds import UNJOINED, has_nanoseconds
 
 _RESHAPED = "the versions differ in its shape, and the chosen one lacks a field within it"
@@ -52,8 +52,8 @@ def widened(kind: pa.DataType, array: pa.Array) -> pa.DataType:
         return pa.struct(fields)
     if own.num_fields and (is_new or kind.id == own.id) and own != UNJOINED:
         return _collection_type(own, widened(kind if is_new else kind.field(0).type, items_of(array)[1]))
-    if any(test(kind) and test(own) for test in (pa.types.is_integer, pa.types.is_floating)):
-        return max(kind, own, key=lambda each: each.bit_width)
+    if fits_float(kind) and fits_float(own):  # the conversion refuses an integer that a double cannot hold
+        return pa.int64() if pa.types.is_integer(kind) and pa.types.is_integer(own) else pa.float64()
     if not is_new:
         raise ValueError(f"one version gives it the type {kind}, and another {own}")
     return own

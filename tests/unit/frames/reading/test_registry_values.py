@@ -1,6 +1,7 @@
 """What a reader schema leaves out is kept or refused, by the compiled loop and by Python alike."""
 
 import json
+import struct
 from math import inf
 
 import pyarrow as pa
@@ -49,6 +50,14 @@ def record(name="Order", /, **fields):
 
 def message(fields):
     return f'syntax = "proto3"; import "google/protobuf/timestamp.proto"; message Order {{ {fields} }}'
+
+
+def properties(**fields):
+    return {"type": "object", "properties": fields}
+
+
+def array(items):
+    return {"type": "array", "items": items}
 
 
 def rows(found):
@@ -118,6 +127,13 @@ def test_the_types_of_a_removed_field_are_widened_or_refused(read):
     assert refused == {2: "schema 3: field n: one version gives it the type int64, and another string"}
 
 
+def test_a_removed_field_that_was_promoted_to_a_double_keeps_the_exact_integers(read):
+    schemas = [record(n="long"), record(n="double"), record()]
+    table, refused = read("avsc", schemas, b"\2", (2, struct.pack("<d", 1.5)), b"\x82" + b"\x80" * 6 + b"\x20")
+    assert table["n"].to_pylist() == [1, 1.5, None]
+    assert refused == {2: f"field n: {2**53 + 1} does not fit the type double exactly"}
+
+
 def test_a_removed_field_that_a_scan_meets_late_is_refused_unless_it_is_null(read):
     schemas = [record(id="int", gone=["null", "int"]), record(id="int")]
     table, refused = read("avsc", schemas, (2, b"\2"), b"\4\0", b"\6\2\2", sample_bytes=0)
@@ -175,10 +191,29 @@ def test_a_timestamp_that_its_unit_cannot_hold_is_refused(read, times, sample_by
     assert "fit the type timestamp" in refused[row]
 
 
+INTEGER = {"type": "integer"}
+
+
+@pytest.mark.parametrize(
+    ("schema", "value"),
+    [
+        (lambda line: line, lambda line: line),
+        (array, lambda line: [line]),
+        (lambda line: {"type": "object", "additionalProperties": line}, lambda line: {"key": line}),
+    ],
+    ids=["object", "array", "map"],
+)
+def test_an_undeclared_property_within_a_removed_one_is_refused(read, schema, value):
+    schemas = [properties(id=INTEGER, gone=schema(properties(a=INTEGER))), properties(id=INTEGER)]
+    payloads = (json.dumps({"id": 1, "gone": value(each)}).encode() for each in ({"a": 1}, {"a": 1, "extra": 2}))
+    _, refused = read("json", schemas, *payloads)
+    assert list(refused) == [1]
+    assert ".extra: the schema does not declare it" in refused[1]
+
+
 def test_a_removed_property_is_kept_and_an_undeclared_one_is_refused(read):
     def schema(*names):
-        line = {"type": "object", "properties": {name: {"type": "integer"} for name in names}}
-        return {"type": "object", "properties": {"lines": {"type": "array", "items": line}}}
+        return properties(lines=array(properties(**dict.fromkeys(names, INTEGER))))
 
     lines = [{"a": 1, "old": 2}, {"a": 1, "extra": 0}, {"a": 1, "extra": None}]
     payloads = (json.dumps({"lines": [each]}).encode() for each in lines)
