@@ -181,7 +181,7 @@ def test_a_cluster_under_a_writing_client(streams, security):
         assert not writer.seen()["failed"]
         assert writer.finish() == {"missing": 0, "doubled": 0}
     stranger = "odradek cluster mark-restored --zookeeper odradek-zookeeper.streams.svc:2181 --wait-ms 0"
-    assert "password" in streams.refusal(stranger)
+    assert "NO_AUTH" in streams.refusal(stranger)
 
 
 def test_logins_the_registry_the_console_metrics_and_a_cluster_file(streams):
