@@ -223,8 +223,22 @@ def test_a_migration_leaves_the_copies_and_closed_topics_of_other_clusters_alone
     said = move.refused(f"{clashing} is not moved: on the target, it belongs to another cluster", "--once").err
     assert (copied in said, closed in said) == (False, False), said
     assert [origin_of(move.new, each).known_fate for each in (copied, clashing)] == [Fate.EXISTS] * 2
-    assert fail_over(move.new).code == 1
+    assert fail_over(move.new, "--allow-risky").code == 1
     assert (move.is_open(own), move.is_open(closed), move.end(clashing)) == (True, False, 10)
+
+
+def test_a_failover_asks_before_it_opens_the_copies_of_several_clusters(move, make_cluster):
+    third = Move(make_cluster(["odradek"]), move.new)
+    for way, topic in ((move, "lost-1"), (move, "lost-2"), (third, "live")):
+        way.topic(1, topic)
+        way.ok("--once")
+    done = fail_over(move.new)
+    assert (done.code, move.is_open("lost-1"), move.is_open("live")) == (1, False, False), done
+    for topics in ("lost-1,lost-2", "live"):
+        peer = origin_of(move.new, topics.split(",")[0]).peer
+        assert re.search(f"cluster {peer}: .*\n.* --topic {topics}\n", done.err), done
+    assert fail_over(move.new, "--topic", "lost-*").code == 0
+    assert [move.is_open(each) for each in ("lost-1", "lost-2", "live")] == [True, True, False]
 
 
 def test_an_origin_that_names_no_cluster_is_adopted_only_by_the_source_that_has_its_topic(move):

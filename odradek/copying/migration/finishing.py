@@ -37,6 +37,7 @@ _STALE = (
     "its copy is stale: it has the records of an earlier topic of that name, and the committed offsets of that topic"
 )
 _LACKS = "its copy may have values that the source has deleted, because it may have missed their tombstones"
+_OF_SEVERAL = "it is one of several sources, and may still run; to open only its copies, add --topic {}"
 
 
 class Outcome(NamedTuple):
@@ -185,6 +186,7 @@ def open_without_source(
     filling = {name: it.origin for name, it in found.topics.items() if isinstance(it.origin, Filling)}
     for name, origin in filling.items():
         note(f"The copy of topic {name} is {age_text(origin, found.taken_ms)}.")
+    _confirm_sources({name: it for name, it in filling.items() if name not in selection.named}, ask)
     risks = {name: _LACKS for name, origin in filling.items() if origin.may_lack}
     if risks := risks | {name: _STALE for name, origin in filling.items() if origin.fate is Fate.RECREATED}:
         try:
@@ -206,6 +208,13 @@ def open_without_source(
     if not copies and not failures:
         raise CommandError("the target has no copy of any selected topic")
     return Outcome(copies - failures.keys(), failures)
+
+
+def _confirm_sources(copies: Mapping[str, Filling], ask: Confirmation) -> None:
+    """Ask before opening the copies of several clusters, of which only one may be lost."""
+    if len(peers := sorted({each.peer for each in copies.values()} - {""})) > 1:
+        names = {peer: ",".join(name for name, each in copies.items() if each.peer == peer) for peer in peers}
+        ask([Drift("cluster", it, "its copies", "filling", "open", _OF_SEVERAL.format(names[it])) for it in peers])
 
 
 def _pass_gaps(target: ClusterClient, found: Inventory, gapped: Mapping[str, Opened], note: Note) -> None:
