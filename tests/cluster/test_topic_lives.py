@@ -241,6 +241,33 @@ def test_a_failover_asks_before_it_opens_the_copies_of_several_clusters(move, ma
     assert [move.is_open(each) for each in ("lost-1", "lost-2", "live")] == [True, True, False]
 
 
+def test_the_way_back_leaves_out_the_copies_that_have_not_been_opened(move, make_cluster):
+    third = Move(make_cluster(["odradek"]), move.new)
+    own, deleted, foreign = move.topic(), move.topic(), third.topic()
+    for way in (move, third):
+        way.ok("--once")
+    set_origin(move.new, deleted, replace(origin_of(move.new, deleted), peer=""))  # as release 0.14.0 stores it
+    move.old.delete_topic(deleted)
+    move.ok(*SWITCH)
+    for options in (["--once"], SWITCH):
+        said = move.back.ok(*options).err
+        assert all(f"topic {each} is left out" in said for each in (deleted, foreign)), said
+    move.ok("--once")  # now all topics of the standby are unopened copies
+    move.back.refused("is itself being filled", "--once")
+    assert (topics_of(move.old), accepts(move.old, own), origin_of(move.new, foreign).is_filling) == ({own}, True, True)
+    move.back.ok("--once", "--topic", foreign)
+    assert move.back.end(foreign) == 10
+
+
+def test_a_mere_standby_can_be_copied_but_not_switched_from(move, make_cluster):
+    onward, topic = Move(move.new, make_cluster(["odradek"])), move.topic()
+    move.back.topic(1, "saved.orders.0123abcd")
+    for way in (move, onward):
+        way.ok("--once")
+    assert onward.end(topic) == 10
+    onward.refused("is still being filled at the source", *SWITCH)
+
+
 def test_an_origin_that_names_no_cluster_is_adopted_only_by_the_source_that_has_its_topic(move):
     """Releases up to 0.14.0 store no cluster."""
     kept, deleted, recreated = topics = move.topic(), move.topic(), move.topic(name="app-counts-repartition")
@@ -367,6 +394,7 @@ def test_a_switch_that_has_opened_some_topics_can_only_be_finished_although_they
     with mock.patch("odradek.copying.transfer.open_copies", open_two), pytest.raises(Killed):
         move.back.run(*SWITCH)
     move.write(topics[0], 1)
+    move.refused(f"topic {topics[2]}: the source is itself being filled", *SWITCH)
     move.refused("is itself being filled", "--once")  # as the follower of the first direction does
     assert origin_of(move.new, topics[0]).is_filling
     move.back.refused("the target has taken over", "--give-up")

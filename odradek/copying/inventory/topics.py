@@ -148,7 +148,7 @@ def _source_refusal(theirs: TopicState, ours: TopicState | None, request: Reques
     if origin.is_filling and origin.topic_id == copy_id:
         return "the source is itself being filled from the target's topic"
     if origin.is_filling and request.opens:
-        return "it is still being filled at the source, and may lack records there; open or delete it at the source"
+        return "it is still being filled at the source, and may lack records there; open it first, or leave it out"
     if isinstance(origin, Closed) and request.opens and origin.successor != copy_id:
         return "it was closed at the source in favour of another copy; `odradek migrate --give-up` opens it again"
     return None

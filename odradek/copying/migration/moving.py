@@ -11,6 +11,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 
 from odradek.client.admin.origins import read_origins, update_copies
+from odradek.client.admin.special_topics import is_saved
 from odradek.client.admin.topics import current_ids
 from odradek.client.errors import CommandError
 from odradek.copying.copier.cluster_source import ClusterSource
@@ -35,7 +36,7 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.origin_tags import Ancestor, Closed, Fate, Filling
 from odradek.schemas.registry.admin import RegistryAdmin
 
-_LEFT_OUT = "topic {} is left out: the source has only the unopened copy of a topic that no longer exists"
+_LEFT_OUT = "topic {} is left out: the source has only an unopened copy of it, which moves only if --topic names it"
 _DELETED = (
     "the source no longer has topic {0}. Its copy stays on the target, and refuses producers until you delete it, or "
     "open it with `odradek migrate --finish --without-source --topic {0}`"
@@ -73,8 +74,8 @@ class Migration:
         self._cluster_id = ""
         self._subjects: Subjects | None = None
         self._groups: Collection[Group] = ()
-        self._orphans: dict[str, Fate] = {}
-        """The source's own copies of topics that no longer exist. They are left out unless they are named."""
+        self._left_out: dict[str, Fate] = {}
+        """The source's unopened copies that are not moved, with the fates of their origins."""
         self._rounds: dict[str, tuple[bytes, int]] = {}
         """The id of each topic, and the beginning of the last round that has ended for it."""
 
@@ -82,12 +83,25 @@ class Migration:
         """Read the source's positions and offsets; see `read_progress`."""
         found = read_progress(self.source, self.selection, self._groups, patience_ms=patience_ms, is_at_rest=is_at_rest)
         self._require_same_source(found.cluster_id)
-        fates = {name: it.origin.known_fate for name, it in found.topics.items() if name not in self.selection.named}
-        self._orphans = {name: fate for name, fate in fates.items() if fate is not Fate.EXISTS}
-        topics = {name: it for name, it in found.topics.items() if name not in self._orphans}
+        self._left_out = self._foreign_copies(found)
+        topics = {name: it for name, it in found.topics.items() if name not in self._left_out}
         found = self._without_deleted(replace(found, topics=topics))
         self._groups = within(found.groups, found.topics).keys() | (self._groups if found.unread_groups else ())
         return found
+
+    def _foreign_copies(self, found: Inventory) -> dict[str, Fate]:
+        """Return the source's unopened copies that are not named, with the fates of their origins.
+
+        Those of the target's topics are not among them, since they show a wrong direction or an unfinished switch. Nor
+        are those of a mere standby of other clusters, which has nothing else to move, unless their origins are gone.
+        """
+        origins = {name: it.origin for name, it in found.topics.items() if not is_saved(name) or it.origin.is_filling}
+        copies = {name: it for name, it in origins.items() if it.is_filling and name not in self.selection.named}
+        ids = current_ids(self.transfer.client, copies)
+        foreign = {name for name, topic_id in ids.items() if topic_id != copies[name].topic_id}
+        live = {name for name, it in copies.items() if it.known_fate is Fate.EXISTS}
+        kept = live if foreign == {*origins, *found.unread_topics} else live - foreign
+        return {name: it.known_fate for name, it in copies.items() if name not in kept}
 
     def _without_deleted(self, found: Inventory) -> Inventory:
         """Leave out the topics that could not be read because they have just been deleted."""
@@ -106,7 +120,7 @@ class Migration:
                 fates[name] = Fate.DELETED
             elif origins[name].is_filling:
                 is_same = topic_id == origins[name].topic_id
-                fates[name] = self._orphans.get(name, Fate.EXISTS) if is_same else Fate.RECREATED
+                fates[name] = self._left_out.get(name, Fate.EXISTS) if is_same else Fate.RECREATED
         return fates
 
     def note_fates(self, plan: Plan) -> None:
@@ -150,7 +164,7 @@ class Migration:
             transfer.fail(failures)
             plan = transfer.plan(wanted, present)
         plan.notes += _about_the_selection(plan, self.selection)
-        plan.notes += map(_LEFT_OUT.format, sorted(self._orphans))
+        plan.notes += map(_LEFT_OUT.format, sorted(self._left_out))
         plan.notes += [(_DELETED if present.topics[name].origin.peer else _UNKNOWN).format(name) for name in deleted]
         if lacking := [it for it in plan.topics_that_are(Standing.FILLING) if present.topics[it].may_lack]:
             plan.lacks["tombstones"] = _TOMBSTONES.format(",".join(lacking))
