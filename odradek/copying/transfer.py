@@ -24,6 +24,7 @@ from odradek.copying.inventory.comparison import compare
 from odradek.copying.inventory.model import Inventory
 from odradek.copying.inventory.plan import Findings, Plan, Request, Standing
 from odradek.copying.inventory.reading import as_target, read_progress, with_definitions
+from odradek.copying.inventory.topics import SAVING_CURE
 from odradek.copying.markers import commit_write_markers
 from odradek.copying.selection import Selection
 from odradek.copying.subjects import Subjects, import_subjects, read_subjects
@@ -142,6 +143,7 @@ class Transfer:
             on_progress=self.audience.on_progress,
             warn=self.audience.warn,
             mark=self._mark if self.request.follows else None,
+            cure=SAVING_CURE if self.request.is_move else None,
         )
 
     def bring_positions(self, positions: Mapping[Group, Positions]) -> list[str]:

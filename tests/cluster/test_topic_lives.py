@@ -3,9 +3,11 @@
 import _thread
 import collections
 import contextlib
+import os
 import re
 import time
 from dataclasses import replace
+from pathlib import Path
 from unittest import mock
 
 import pytest
@@ -85,6 +87,37 @@ def test_a_stale_copy_holds_back_only_its_groups_and_names_its_cure(move, follow
     move.ok(*cure, "--allow-risky")
     assert (values(move.new, "orders"), values(move.new, saved)) == ([b"new"] * 2, [b"v"] * 10)
     eventually(lambda: committed(move.new, "both", "other")[0] == 7 and port.ready()["code"] == 200, port.said)
+
+
+def test_the_records_that_only_a_copy_still_has_are_saved(move, follow):
+    topics, (broker,) = ("continued", "marked", "idle"), move.old.brokers
+    for topic in (*topics, "whole"):
+        move.topic(name=topic)
+    move.ok("--once")
+    ids = {topic: id_of(move.new, topic) for topic in (*topics, "whole")}
+    set_origin(move.new, "marked", replace(origin_of(move.new, "marked"), may_lack=True))
+    broker.stop()
+    for topic in topics:
+        (segment,) = Path(broker.log_dirs[0]).glob(f"{topic}-0/*.log")
+        os.truncate(segment, segment.stat().st_size // 2)
+    broker.start()
+    eventually(lambda: "Gave up" in run("log", "give-up", "--missing", "-b", move.old.bootstrap).out)
+    eventually(lambda: all(len(values(move.old, each)) == 5 for each in topics))
+    move.write("continued", 2, b"new")
+
+    said = move.refused("is not moved", "--once").err
+    assert all(f"--once --reclaim --topic {each}`" in said for each in topics), said
+    assert "delete" not in said
+    port = follow(move.old.bootstrap, move.new.bootstrap)
+    eventually(lambda: "--reclaim --topic continued`" in port.said(), port.said)
+    move.refused("pass --allow-risky", "--once", "--reclaim")
+    move.ok("--once", "--reclaim", "--allow-risky")
+    for topic in topics:
+        assert values(move.new, f"saved.{topic}.{ids[topic].hex()[:8]}") == [b"v"] * 10
+        assert records(move.new, topic)[0][2] == records(move.old, topic)[0][2]
+    assert id_of(move.new, "whole") == ids["whole"]
+    commit(move.old, "billing", "continued", 11)
+    eventually(lambda: committed(move.new, "billing", "continued")[0] == 11 and port.ready()["code"] == 200, port.said)
 
 
 def test_the_cure_after_bad_records_saves_only_those(move, tmp_path):

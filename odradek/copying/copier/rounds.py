@@ -72,7 +72,8 @@ class Copier:
     """Copies the topics `names`. Those that fail move from `topics` to `failures`, with their reasons.
 
     `bytes_per_second` is 0 for no limit. `warn` is told why a partition is taken afresh. With `mark`, a copy that may
-    lack tombstones is not taken afresh: `mark` stores whether it may, and returns whether that has changed.
+    lack tombstones is not taken afresh: `mark` stores whether it may, and returns whether that has changed. `cure`
+    is the advice for a copy that the source does not continue, with `{}` for its name.
     """
 
     def __init__(
@@ -86,6 +87,7 @@ class Copier:
         on_progress: Callable[[CopyProgress], None] = lambda progress: None,
         warn: Callable[[str], None] = lambda text: None,
         mark: Callable[[SourceTopic, bool], bool] | None = None,
+        cure: str | None = None,
     ) -> None:
         self._source = source
         self._target = target
@@ -95,6 +97,7 @@ class Copier:
         self._on_progress = on_progress
         self._warn = warn
         self._mark = mark
+        self._cure = cure or _CURE
         self._cursors: dict[TopicPartition, _Cursor] = {}
         self._stale: dict[str, dict[int, Staleness]] = {}
         """By topic, the partitions that are to be taken afresh, and why."""
@@ -272,7 +275,8 @@ class Copier:
             for each in partitions_of(topic.name, len(topic.ends)) if is_another else [partition]:
                 self._outdate(each, staleness)
         else:
-            self.fail([TopicFailure(partition.topic, f"{partition} {staleness.problem}; {_CURE}")])
+            cure = self._cure.format(partition.topic)
+            self.fail([TopicFailure(partition.topic, f"{partition} {staleness.problem}; {cure}")])
 
     def _outdate(self, partition: TopicPartition, staleness: Staleness) -> None:
         self._stale.setdefault(partition.topic, {})[partition.partition] = staleness

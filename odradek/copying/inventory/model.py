@@ -39,6 +39,8 @@ class TopicState:
     """Only in a run: from the oldest to the newest timestamp that is known."""
     new_starts: tuple[int, ...] = ()
     """Only in a run: where the new records of a copy are to begin, if that is not at `ends`."""
+    is_discontinued: bool = False
+    """Only on a target: whether the origin is known to have lost or replaced records of this unopened copy."""
 
     @property
     def reached(self) -> tuple[int, ...]:

@@ -22,10 +22,11 @@ from odradek.reporting.plurals import counted
 CLOSING = "producers, and the groups' own offsets"
 """The attribute of the change that closes a topic of the target."""
 _CURE = "delete it on the target, or leave it out"
+SAVING_CURE = "`odradek migrate --once --reclaim --topic {}` saves the copy's records, and copies the topic afresh"
 _STALE = (
-    "its copy on the target is stale, because the source has deleted the topic and created it again; `odradek migrate "
-    "--once --reclaim --topic {}` saves the copy's records, and copies the topic afresh"
+    f"its copy on the target is stale, because the source has deleted the topic and created it again; {SAVING_CURE}"
 )
+_DISCONTINUED = f"the source has lost or replaced records that its copy on the target has; {SAVING_CURE}"
 _RECLAIM = (
     "if the applications use the target, migrate in the other direction; if they use the source, add --reclaim to "
     "--once or --finish"
@@ -79,6 +80,8 @@ def _standing_of(plan: Plan, name: str, theirs: TopicState, ours: TopicState | N
     is_unrelated = theirs.topic_id == ZERO_UUID or common_ends(theirs, ours) is None
     if origin.peer not in ("", plan.wanted.cluster_id) and is_unrelated:
         return f"on the target, it belongs to another cluster, {origin.peer}; {_CURE}"
+    if ours.is_discontinued:
+        return Standing.DIVERGED if request.reclaims else _DISCONTINUED.format(name)
     if request.is_move and is_disposable(plan, name):
         return Standing.DIVERGED
     if request.is_move and is_stale(theirs, ours):
@@ -121,7 +124,7 @@ def is_disposable(plan: Plan, name: str) -> bool:
     """Return whether a copy is replaced without a question, because it has no record that could be missed."""
     theirs, ours = plan.wanted.topics[name], plan.present.topics[name]
     if not is_stale(theirs, ours):
-        return ours.may_lack and not plan.request.follows
+        return ours.may_lack and not (plan.request.follows or ours.is_discontinued)
     is_replaced = theirs.origin.is_open and ours.origin.peer == plan.wanted.cluster_id
     return is_replaced and (is_repartition(name) or ours.starts == ours.written)
 
@@ -134,7 +137,7 @@ def common_ends(theirs: TopicState, ours: TopicState) -> tuple[int, ...] | None:
     claims: list[Sequence[int]] = [own[theirs.topic_id]] if theirs.topic_id in own else []
     claims += [other[ours.topic_id]] if ours.topic_id in other else []
     claims += [list(map(min, own[each], other[each])) for each in (own.keys() & other.keys()) - {ZERO_UUID}]
-    if not claims:
+    if not claims or ours.is_discontinued:
         return None
     furthest = map(max, zip_longest([0] * len(ours.ends), *claims, fillvalue=0))
     return tuple(map(min, furthest, ours.written))
@@ -204,7 +207,8 @@ def _add_reclaiming(plan: Plan, name: str, theirs: TopicState, ours: TopicState)
     elif plan.standings[name] is Standing.DIVERGED:
         own = counted(sum(ours.written) - sum(common_ends(theirs, ours) or ()), "offset")
         risk = "their records are saved in a separate topic, and this topic is then deleted and copied again"
-        plan.show([Drift("topic", name, f"{own} that the source lacks", "", None, risk)], [name])
+        lacks = "may lack" if ours.is_discontinued else "lacks"
+        plan.show([Drift("topic", name, f"{own} that the source {lacks}", "", None, risk)], [name])
 
 
 def _add_definition(plan: Plan, name: str, theirs: TopicState, ours: TopicState | None) -> None:

@@ -24,7 +24,7 @@ from odradek.copying.inventory.reading import as_source, read_progress, with_def
 from odradek.copying.inventory.topics import is_stale, open_copies_of
 from odradek.copying.migration.allowances import with_allowances
 from odradek.copying.migration.quiet import groups_with_members
-from odradek.copying.migration.reclaiming import RECLAIMED, reclaim, unrelated
+from odradek.copying.migration.reclaiming import RECLAIMED, reclaim, unrelated, with_discontinued
 from odradek.copying.offsets import partitions_of
 from odradek.copying.results import behind, copy_results, holders
 from odradek.copying.selection import Selection, unmatched
@@ -150,7 +150,7 @@ class Migration:
             self._subjects = read_subjects(self._registry, known=self._subjects)
         wanted = without_hidden_subjects(wanted, self._registry, self.selection, transfer.audience.warn)
         wanted = replace(wanted, subjects=self._subjects)
-        present = transfer.read_target(wanted, self.selection)
+        present = with_discontinued(source, transfer, wanted, transfer.read_target(wanted, self.selection))
         fates = self._fates(present)
         self._require_same_source(source.metadata([]).cluster_id or "")  # the last answers may be a replacement's
         transfer.findings.fates = fates

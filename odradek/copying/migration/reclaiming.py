@@ -5,7 +5,7 @@
 | Is closed, and the source continues it | Its groups are reset, and it is marked as being filled. |
 | Is open, and the source continues it | It is closed first. |
 | Has offsets that the source lacks | It is closed, their records are saved in another topic, and it is deleted. |
-| Is a stale copy | The same, but it refuses producers already. |
+| Is a stale or discontinued copy | The same, but it refuses producers already. |
 | Is a copy that `is_disposable` | It is deleted. |
 
 Each step leaves a state from which a repeated command goes on.
@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
+from operator import lt
 
 from odradek.client.admin.origins import read_origins
 from odradek.client.admin.special_topics import saved_name
@@ -28,8 +29,8 @@ from odradek.copying.groups import Group, Positions, positions_text, within
 from odradek.copying.inventory.model import Inventory
 from odradek.copying.inventory.plan import Plan, Request, Standing
 from odradek.copying.inventory.positions import NO_OFFSET
-from odradek.copying.inventory.topics import CLOSING, common_ends, is_disposable
-from odradek.copying.offsets import partitions_of
+from odradek.copying.inventory.topics import CLOSING, common_ends, is_disposable, is_stale
+from odradek.copying.offsets import STABLE_END, offsets_at, partitions_of
 from odradek.copying.settings import POLICY, RETENTION_BYTES, RETENTION_MS, UNLIMITED, TopicSettings
 from odradek.copying.transfer import Transfer
 from odradek.log.topic_partition import TopicPartition
@@ -59,23 +60,60 @@ class _Suffix(ClusterSource):
 
 def unrelated(source: ClusterClient, target: ClusterClient, plan: Plan) -> dict[str, str]:
     """Return the topics whose last common batch, by their origins, is not the same on both sides."""
-    ranges: dict[TopicPartition, range] = {}
     without_ids = [
         name for name in plan.topics_that_are(Standing.DONE) if plan.wanted.topics[name].topic_id == ZERO_UUID
     ]
-    for name in plan.topics_that_are(*RECLAIMED) + without_ids:
-        theirs, ours = plan.wanted.topics[name], plan.present.topics[name]
+    names = plan.topics_that_are(*RECLAIMED) + without_ids
+    offsets, failures = _other_batches(source, target, plan.wanted, plan.present, names)
+    return failures | {
+        each.topic: f"{each} has other records at offset {offset} on the target than at the source, although "
+        "one is a copy of the other; delete it on the target, or leave it out"
+        for each, offset in offsets.items()
+    }
+
+
+def with_discontinued(source: ClusterClient, transfer: Transfer, wanted: Inventory, present: Inventory) -> Inventory:
+    """Mark the target's copies that the source does not continue, among those that the command may delete.
+
+    The copier finds the others.
+    """
+    request, theirs, ours = transfer.request, wanted.topics, present.topics
+    names = {
+        name
+        for name in theirs.keys() & ours.keys()
+        if isinstance(ours[name].origin, Filling) and not is_stale(theirs[name], ours[name])
+        if request.reclaims or (ours[name].may_lack and not request.follows)
+    }
+    reached = {each: topic.reached[each.partition] for each, topic in present.partitions(names)}
+    ends = offsets_at(source, reached, STABLE_END).found  # a follower may have got beyond those in `wanted`
+    found = {each.topic for each, end in ends.items() if end < reached[each]}
+    found |= {
+        it for it in names if theirs[it].topic_id == ZERO_UUID and any(map(lt, theirs[it].starts, ours[it].starts))
+    }
+    offsets, failures = _other_batches(source, transfer.client, wanted, present, names - found)
+    transfer.fail(failures)
+    found |= {each.topic for each in offsets} - failures.keys()
+    return replace(present, topics=ours | {name: replace(ours[name], is_discontinued=True) for name in found})
+
+
+def _other_batches(
+    source: ClusterClient, target: ClusterClient, wanted: Inventory, present: Inventory, names: Collection[str]
+) -> tuple[dict[TopicPartition, int], dict[str, str]]:
+    """Return the offsets of the last common batches that differ, and why topics cannot be compared."""
+    ranges: dict[TopicPartition, range] = {}
+    for name in names:
+        theirs, ours = wanted.topics[name], present.topics[name]
         bounds = zip(theirs.starts, ours.starts, common_ends(theirs, ours) or (), strict=False)
         ranges |= {TopicPartition(name, at): range(max(starts), end) for at, (*starts, end) in enumerate(bounds)}
     ours_last, failures = last_committed(ClusterSource(target), ranges)
     probes = {each: range(mark.base_offset, mark.end) for each, mark in ours_last.items()}
     theirs_last, unread = last_batches(ClusterSource(source), probes)
-    return dict(failures + unread) | {
-        each.topic: f"{each} has other records at offset {mark.base_offset} on the target than at the source, although "
-        "one is a copy of the other; delete it on the target, or leave it out"
+    offsets = {
+        each: mark.base_offset
         for each, mark in ours_last.items()
-        if not is_same_batch(mark, theirs_last.get(each), plan.wanted.topics[each.topic].settings.is_compacted)
+        if not is_same_batch(mark, theirs_last.get(each), wanted.topics[each.topic].settings.is_compacted)
     }
+    return offsets, dict(failures + unread)
 
 
 def reclaim(transfer: Transfer, plan: Plan, survey: Callable[[], Plan], wait_ms: int) -> Plan:

@@ -174,11 +174,11 @@ class Standby:
             self._bring_definitions(progress)
         if DEFINITIONS in self._problems:
             self._shape = None
+        for name, reason in sorted(self.status.failures.items()) if self._is_settled() else ():
+            migration.transfer.audience.warn(f"topic {name} is not moved: {reason}")
         if progress is not None:
             with self._attempt(POSITIONS):
                 self._bring_positions(progress)
-        for name, reason in sorted(self.status.failures.items()) if self._is_settled() else ():
-            migration.transfer.audience.warn(f"topic {name} is not moved: {reason}")
         return POSITIONS_MS
 
     def _is_settled(self) -> bool:
@@ -189,7 +189,8 @@ class Standby:
         migration, transfer, clock = self.migration, self.migration.transfer, self.migration.source.clock
         copies = read_progress(transfer.client, migration.selection, patience_ms=_PATIENCE_MS)
         schemas = offsets_at(migration.source, [_SCHEMAS] * (_SCHEMAS.topic in progress.names), HIGH_WATERMARK, 0).found
-        shape = _shape_of(progress), _shape_of(copies), schemas, set(self._copied.failures)
+        failures = {name: _DIGITS.sub("", reason) for name, reason in self._copied.failures.items()}
+        shape = _shape_of(progress), _shape_of(copies), schemas, failures
         if shape == self._shape and clock.monotonic_ms() - self._surveyed_ms < DEFINITIONS_MS:
             return
         transfer.findings.failed, transfer.findings.left_out = {}, {}
