@@ -227,7 +227,7 @@ class Partition(LeaderSyncs):
         )
 
     def make_follower(self, state: LeaderAndIsrPartitionState, topic_id: bytes) -> bool:
-        """Become follower of `state.leader`. Returns whether the leader epoch grew, so fetching must start anew.
+        """Become follower of `state.leader`. Returns whether the leader epoch grew, so fetching must start again.
 
         Without a leader the log stays as it is, to be compared with the others.
         """

@@ -77,7 +77,7 @@ class Peers:
     def summary(self, partition: Partition, broker: int) -> LogSummary | None:
         """Ask a broker for the summary of its log.
 
-        None from Apache Kafka and earlier releases. Raises `NO_ANSWER`, also if it cannot read its log.
+        None from Apache Kafka and earlier releases. Raises `NO_ANSWER` if the broker is away or cannot read its log.
         """
         topic, number = partition.topic_partition
         asked = OffsetForLeaderTopic(topic=topic, partitions=[OffsetForLeaderPartition(partition=number)])
