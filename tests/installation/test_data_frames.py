@@ -3,12 +3,14 @@
 import contextlib
 import re
 import subprocess
+import time
 
 import pyarrow.parquet
 import pytest
 from confluent_kafka import Producer
 
 from odradek import read_topic
+from odradek.client.java_hash import partition_of_key
 from odradek.errors import TopicWarning
 from tests.applications.job import Job
 from tests.applications.postgres import USER, Postgres
@@ -112,4 +114,11 @@ def test_the_page(user, job, tmp_path):
     )
     assert b"CheckViolation" in failed.stderr
     database.run("ALTER TABLE orders DROP CONSTRAINT positive")
+    assert user.evaluate(loader, **variables) == "PostgreSQL: 4 95.75"
+
+    # Older records in other partitions, as after partitions were added, bring back neither a value nor a deleted key.
+    for key in (b"1", b"2"):
+        other, earlier = (partition_of_key(key, 3) + 1) % 3, int(time.time() - 3600) * 1000
+        producer.produce("orders", b'{"id": %s, "amount": 999}' % key, key, other, timestamp=earlier)
+    assert producer.flush(30) == 0
     assert user.evaluate(loader, **variables) == "PostgreSQL: 4 95.75"
