@@ -8,4 +8,4 @@ ERROR = f"{PREFIX}error"
 ALL = (TOPIC, PARTITION, OFFSET, TIMESTAMP, KEY, HEADERS, TOMBSTONE, ERROR)
 
 RAW_VALUES = b"odradek.raw-values"
-"""A key in the metadata of a Parquet file whose column "value" has each whole value, as text or bytes."""
+"""A key in the metadata of a Parquet file that says whether its column "value" has each whole value."""

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import decimal
+import math
+import re
 import struct
 from collections.abc import Callable
 from typing import Any
@@ -11,6 +13,8 @@ from odradek.network.inputs.json_text import RoundedFloat
 
 _SAFE = 2**53
 _FLOAT = struct.Struct("f")
+LONG_NUMBER = re.compile(r"[1-9](?:\.?[0-9]){16,}\.?[1-9]|[0-9]{14}\.")
+"""Finds a JSON number with more than 17 significant digits, or with so many before its point that cents may be lost."""
 
 
 def to_decimal(precision: int, scale: int) -> Callable[[Any], decimal.Decimal]:
@@ -47,6 +51,18 @@ def json_double(value: int | float) -> float:
     if isinstance(value, float) or abs(value) <= _SAFE or decimal.Decimal(repr(float(value))) == value:
         return float(value)
     return to_double(value)
+
+
+def check_double(number: RoundedFloat) -> None:
+    """Raise ValueError for a `LONG_NUMBER` whose digits its double does not give back.
+
+    Any other number stands for its double, since libraries differ in the last of the 17 digits that they print.
+    """
+    if LONG_NUMBER.search(number.text) and number and math.isfinite(number):
+        written = decimal.Decimal(number.text)
+        printed = f"{number:.{len(written.as_tuple().digits) - 1}e}"
+        if written not in (decimal.Decimal(repr(number)), decimal.Decimal(printed)):
+            raise ValueError(f"{number.text:.60} is not exact as a double")
 
 
 def json_integer(value: int | float) -> int:

@@ -11,16 +11,17 @@ from typing import Any
 import pyarrow as pa
 
 from odradek.cli.records.consuming.ranges import Range
-from odradek.cli.records.range_options import chosen_range
+from odradek.cli.records.range_options import NO_MILLISECONDS, chosen_range
 from odradek.client.errors import CommandError
 from odradek.cluster import Cluster
 from odradek.errors import RecordValueError
 from odradek.frames.reading.json_values import JsonValues
 from odradek.frames.reading.rows import MisfitError, Rows
-from odradek.frames.reading.values import PLAIN, PlainValues, RegistryValues, Values, subject_schema
+from odradek.frames.reading.values import PLAIN, PlainValues, RegistryValues, Values
 from odradek.frames.record_columns import ERROR, PREFIX
 from odradek.log.topic_partition import TopicPartition
 from odradek.reporting.plurals import counted
+from odradek.schemas.registry.lookups import subject_schema
 from odradek.timer.clock import SystemClock
 from odradek.topic_io.access import Access, Config, warn
 from odradek.topic_io.fetching import Fetching
@@ -121,7 +122,8 @@ class Read:
             yield from batches
             if rows.misfits:
                 count = counted(rows.misfits, "value")
-                self._warn(f"{count} of {self._topic} did not fit and became null; the column {ERROR} says why")
+                cure = f"to keep such values, {_CURES[type(self._values)]}"
+                self._warn(f"{count} of {self._topic} did not fit and became null; the column {ERROR} says why; {cure}")
 
         return schema, counting()
 
@@ -150,7 +152,10 @@ def _range(since: Time, until: Time, last: int | None) -> Range:
     options = {"since": _time_text(since), "until": _time_text(until), "last": last, "from_beginning": True}
     try:
         return chosen_range(
-            options | {"offset": None, "read_committed": True}, SystemClock().wall_ms(), exits_at_end=True
+            options | {"offset": None, "read_committed": True},
+            SystemClock().wall_ms(),
+            exits_at_end=True,
+            warn=lambda text: warn(text.removeprefix("--")),
         )
     except CommandError as error:
         raise ValueError(str(error).replace("--", "")) from None
@@ -159,6 +164,8 @@ def _range(since: Time, until: Time, last: int | None) -> Range:
 def _time_text(time: Time) -> str | None:
     if isinstance(time, timedelta):
         return f"{time // timedelta(milliseconds=1)}ms"
+    if isinstance(time, str) and NO_MILLISECONDS.fullmatch(time):
+        raise ValueError(f"the time {time!r} is unclear; write a date as 2026-01-31, or milliseconds as an int")
     return None if time is None else str(time)
 
 

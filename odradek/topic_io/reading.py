@@ -31,6 +31,8 @@ from odradek.topic_io.access import Config, warn
 from odradek.topic_io.fetching import Fetching
 from odradek.topic_io.read import Read, Time
 
+_CLOCK_SKEW_MS = 60_000
+
 
 def read_topic(
     topic: str,
@@ -156,7 +158,12 @@ def _group_starts(read: Read, fetching: Fetching, group: str) -> Offsets:
         starts |= fetching.finder.at([partition], EARLIEST)
     starts |= fetching.finder.at(stops.keys() - starts.keys(), read.wanted.since)
     if (until := read.wanted.end_time) is not None:
-        stops |= {each: min(at, stops[each]) for each, at in fetching.finder.at(stops, until).items()}
+        early = {each: at for each, at in fetching.finder.at(stops, until).items() if at < stops[each]}
+        future = client.clock.wall_ms() + _CLOCK_SKEW_MS
+        for each, at in fetching.finder.at(early, future).items() if early and until < future else ():
+            if at == early[each] and starts[each] < stops[each]:
+                warn(f"until stops {each} at offset {at}, whose timestamp is in the future; omit until to read on")
+        stops |= early
     return dict(sorted(starts.items(), key=lambda item: item[1] - stops[item[0]]))
 
 

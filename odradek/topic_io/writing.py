@@ -13,15 +13,15 @@ from odradek.client.errors import CommandError
 from odradek.client.key_placement import PARTITIONERS, Finding, KeySample
 from odradek.cluster import Cluster
 from odradek.errors import ClusterError, RowValueError
-from odradek.frames.reading.values import subject_schema
 from odradek.frames.records.spread import gathered
 from odradek.frames.schemas.encoding.choice import Choice
 from odradek.frames.writing.delivery import Delivery
-from odradek.frames.writing.rows import BadRow, RowEncoder
+from odradek.frames.writing.rows import BadRow, RowEncoder, may_be_raw
 from odradek.frames.writing.slices import sliced
 from odradek.log.records.compression.codecs import Codec
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.schemas.registry.client import Registry
+from odradek.schemas.registry.lookups import subject_schema
 from odradek.topic_io.access import Access, Config, warn
 from odradek.topic_io.progress import Progress
 
@@ -74,14 +74,19 @@ def write_topic(
     if is_chosen and values is not None:
         raise ValueError("values cannot be combined with the arguments that choose a schema")
     choice = Choice(subject or f"{topic}-value", str(version or "latest"), None, schema, format, register, message)
-    (reader, total), access = sliced(frame), Access(cluster, config, profile, registry)
-    encoder = RowEncoder(reader.schema, key, timestamp, is_raw=values in ("text", "bytes"))
     with contextlib.ExitStack() as stack:
+        (reader, total), access = sliced(frame, stack), Access(cluster, config, profile, registry)
+        encoder = RowEncoder(reader.schema, key, timestamp, is_raw=values in ("text", "bytes"))
         with access.reported():
             client = stack.enter_context(access.client())
             delivery = stack.enter_context(contextlib.closing(Delivery(client, topic, _CODECS[compression])))
             if values is None:
                 _choose_schemas(encoder, access.registry(), topic, choice, is_chosen=is_chosen)
+                if "value" not in encoder.schemas and may_be_raw(reader.schema):
+                    raise ValueError(
+                        'the column "value" may have whole values; pass values="bytes" or "text" to send them '
+                        'unchanged, or values="json" to send objects with that field'
+                    )
             if partitioner is None and encoder.key_type != pa.null():
                 partitioner = _followed(client, topic, delivery.partitions, cluster)
         shown = stack.enter_context(contextlib.closing(Progress(f"Writing {topic}", client.clock, progress)))

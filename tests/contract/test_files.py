@@ -9,6 +9,7 @@ from decimal import Decimal
 
 import duckdb
 import pandas as pd
+import polars as pl
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
@@ -54,10 +55,17 @@ def test_a_csv_file_alone_is_still_lines(cluster, tmp_path):
 
 def test_the_key_from_a_field_of_json(cluster):
     topic = cluster.create_topic()
-    done = produce(cluster, topic, "--key-field", "a.b", stdin=b'{"a": {"b": 1.50}}\n{"a.b": "x"}\n{"c": 1}\n')
+    done = produce(cluster, topic, "--key-field", "a.b", stdin=b'{"a": {"b": "1.50"}}\n{"a.b": "x"}\n{"c": 1}\n')
     assert (done.code, "line 3 has no field 'a.b' for --key-field; it has 'c'" in done.err) == (1, True), done
     assert produce(cluster, topic, "--input", "json", "--key-field", "a", stdin=b'{"value": {"a": 7}}').code == 0
     assert [key for key, _ in pairs(cluster, topic)] == [b"1.50", b"x", b"7"]
+
+
+@pytest.mark.parametrize(("kind", "rows"), [("csv", b"id,n\n1.0,a\n,b\n"), ("json-values", b'{"id": 1.0}')])
+def test_a_float_is_no_key(cluster, kind, rows):
+    topic = cluster.create_topic()
+    done = produce(cluster, topic, "--input", kind, "--key-field", "id", stdin=rows)
+    assert (done.code, "7 would become the key 7.0" in done.err, pairs(cluster, topic)) == (1, True, []), done
 
 
 def test_a_key_from_a_field_leaves_the_partition_of_its_line(cluster):
@@ -103,6 +111,50 @@ def test_parquet_restores_the_records(cluster, tmp_path, options):
     assert to_file(cluster, source, path, *options).out == f"Wrote 2 records to {path}.\n"
     assert produce(cluster, target, "-f", str(path)).code == 0
     assert (stored(cluster, target), list(tmp_path.iterdir())) == (stored(cluster, source), [path])
+
+
+def test_an_interval_in_a_parquet_file_is_refused(cluster, tmp_path):
+    topic, path = cluster.create_topic(), tmp_path / "a.parquet"
+    duckdb.sql("SELECT {'span': INTERVAL 1 DAY} AS trip").write_parquet(str(path))
+    done = produce(cluster, topic, "-f", str(path))
+    assert (done.code, "intervals in column 'trip.span'" in done.err, pairs(cluster, topic)) == (1, True, []), done
+
+
+@pytest.mark.parametrize(("form", "is_restored"), [("bytes", True), ("text", False), ("json", False)])
+def test_an_export_that_was_saved_again_is_restored_or_refused(cluster, tmp_path, form, is_restored):
+    source, target, path = filled(cluster, '{"value":"x"}'), cluster.create_topic(), tmp_path / "a.parquet"
+    assert (to_file(cluster, source, path, "--values", form).code, produce(cluster, target, "-f", str(path)).code) == (
+        0,
+        0,
+    )
+    pl.read_parquet(path).write_parquet(tmp_path / "b.parquet")
+    done = produce(cluster, target, "-f", str(tmp_path / "b.parquet"))
+    assert (done.code, "write_topic" in done.err) == ((0, False) if is_restored else (1, True)), done
+    assert pairs(cluster, target) == pairs(cluster, source) * (1 + is_restored)
+
+
+def test_the_subjects_of_the_topic_apply_to_rows_and_key_fields(cluster, tmp_path, monkeypatch):
+    topic, folder, by_id = cluster.create_topic(), tmp_path / "schemas", ("--key-field", "id")
+    folder.mkdir()
+    (folder / "1.avsc").write_text(
+        json.dumps({"type": "record", "name": "R", "fields": [{"name": "id", "type": "long"}]})
+    )
+    (folder / "2.avsc").write_text('"long"')
+    (folder / "subjects.json").write_text(json.dumps({f"{topic}-value": [1], f"{topic}-key": [2]}))
+    monkeypatch.setenv("ODRADEK_SCHEMA_REGISTRY", str(folder))
+    for options in ([], ["--value-schema", "topic"]):
+        assert produce(cluster, topic, "--input", "csv", *by_id, *options, stdin=b"id\n1\n").code == 0
+    assert produce(cluster, topic, *by_id, stdin=b'{"id": 1}').code == 0
+    for exported, sent in (([], []), ([], by_id), (["--values", "bytes"], [])):
+        assert to_file(cluster, topic, tmp_path / "a.parquet", "--max", "1", *exported).code == 0
+        assert produce(cluster, topic, "-f", str(tmp_path / "a.parquet"), *sent).code == 0
+    assert produce(cluster, topic, stdin=b"a line").code == 0
+    assert pairs(cluster, topic) == [(b"\0\0\0\0\2\2", b"\0\0\0\0\1\2")] * 6 + [(None, b"a line")]
+
+
+def test_skipped_values_come_with_a_cure(cluster, tmp_path):
+    topic = filled(cluster, {"a": "n/a"}, {"a": 1})
+    assert "types=" in to_file(cluster, topic, tmp_path / "a.parquet", "--on-decode-error", "skip").err
 
 
 def test_a_schema_gives_the_types_in_both_directions(cluster, tmp_path):

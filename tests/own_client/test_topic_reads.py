@@ -288,6 +288,27 @@ def test_a_group_never_passes_a_record_that_it_has_not_delivered(cluster, topic)
             assert (numbers(portion.table), portion.has_more) == (expected, False)
 
 
+def test_a_group_hears_of_a_record_from_the_future_that_stops_it(cluster, topic):
+    for number, timestamp in enumerate((10, 40, 10)):
+        put(cluster, topic, number, timestamp=timestamp * 10**11)
+    warning = pytest.warns(TopicWarning, match="-0 at offset 1, whose timestamp is in the future")
+    with warning, consume_topic(topic, cluster, group=topic, until=timedelta(0)) as portion:
+        assert numbers(portion.table) == [0]
+
+
+def test_a_time_that_only_looks_like_milliseconds(cluster, topic):
+    with pytest.raises(ValueError, match="2026-01-31"):
+        read_topic(topic, cluster, since="20270111")
+    with pytest.warns(TopicWarning, match="^until 1700000000 is read as milliseconds"):
+        read_topic(topic, cluster, until=1_700_000_000)
+
+
+def test_nulls_come_with_a_cure(cluster, topic):
+    cluster.produce(topic, {"a": "n/a"}, {"a": 1}, partition=0)
+    with pytest.warns(TopicWarning, match="types="):
+        read_topic(topic, cluster, on_error="null")
+
+
 def test_a_group_hears_of_deleted_records_and_of_a_new_topic(cluster, topic):
     put(cluster, topic, *range(5))
     with consume_topic(topic, cluster, group=topic, max_bytes=1):

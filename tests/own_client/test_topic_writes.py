@@ -274,3 +274,19 @@ def test_it_shows_progress_and_works_in_an_event_loop(cluster, topic, monkeypatc
     monkeypatch.setattr("sys.stderr", shown := io.StringIO())
     assert asyncio.run(write()) == 2
     assert "% records: " in shown.getvalue()
+
+
+def test_a_failed_write_leaves_duckdb_usable(cluster, topic):
+    with duckdb.connect() as connection:
+        with pytest.raises(RowValueError) as failure:
+            write_topic(connection.sql("SELECT 'nan'::double AS d"), topic, cluster)
+        assert (failure.value.row, connection.sql("SELECT 1").fetchall()) == (0, [(1,)])
+
+
+def test_values_that_were_read_whole_are_not_wrapped_in_json(cluster, topic):
+    cluster.produce(topic, b"\xffx")
+    frame = read_topic(topic, cluster, values="bytes")
+    with pytest.raises(ValueError, match='pass values="bytes"'):
+        write_topic(frame, topic, cluster)
+    write_topic(frame, topic, cluster, values="bytes")
+    assert stored(cluster, topic) == [(None, b"\xffx")] * 2

@@ -144,7 +144,9 @@ def command(
     if is_implied and input_format == "lines" and not has_schema("value"):
         for path in files:
             check_json_lines(path)
-    encode_key, encode_value = encoders(topic)  # after the checks, because it may register schemas
+    is_table, has_key_field = input_format in _TABLES, options["key_field"] is not None
+    implied = ["key"] * (has_key_field or (is_table and key is not None)) + ["value"] * (has_key_field or is_table)
+    encode_key, encode_value = encoders(topic, implied)  # after the checks, because it may register schemas
 
     def parser(of_key: Encode | None, of_value: Encode | None) -> Parse:
         if input_format == "json":
@@ -152,11 +154,10 @@ def command(
         return TextFormat(_bytes(key_separator), _bytes(null_marker), of_key, of_value).parse
 
     parse = parser(encode_key, encode_value)
-    if options["key_field"] is not None:
+    if has_key_field:
         parse = with_key_field(options["key_field"], parse, parser(None, None) if encode_value else None, encode_key)
     layout = _json_layout(input_format, encode_value if key_separator is None else None)
-    is_table = input_format in _TABLES
-    is_placed = partition is None and not ignore_partition and options["key_field"] is None
+    is_placed = partition is None and not ignore_partition and not has_key_field
     intake = Intake(_already_parsed if is_table else parse, _key(key, encode_key), own_headers, is_placed)
     feed = _Feed(intake, stamp, linger_ms, layout, "row" if input_format == "parquet" else "line")
     checked = checked_tables(input_format, files, options, encode_key, encode_value)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from itertools import combinations
 from typing import Any
 
@@ -18,6 +18,8 @@ from odradek.client.errors import CommandError
 from odradek.client.offsets import EARLIEST, LATEST
 from odradek.client.times import timestamp_ms
 
+NO_MILLISECONDS = re.compile("[1-9][0-9]{0,10}")
+"""A time that is probably seconds, a year or a compact date."""
 _STARTS = ("from_beginning", "offset", "last", "since")
 _EXCLUSIVE = (*combinations(_STARTS, 2), *(("group", other) for other in ("partition", "last", "since")))
 _OPTIONS = (
@@ -72,14 +74,16 @@ def check_range(options: Mapping[str, Any], *exclusive: tuple[str, str]) -> None
         raise CommandError("--group cannot be empty", exit_code=2)
 
 
-def chosen_range(options: Mapping[str, Any], now_ms: int, *, exits_at_end: bool) -> Range:
+def chosen_range(
+    options: Mapping[str, Any], now_ms: int, *, exits_at_end: bool, warn: Callable[[str], None] = warn
+) -> Range:
     """The range of a command line. One with an end starts at the earliest record by default. Raises CommandError."""
     since, until = (
         None if options[name] is None else timestamp_ms(options[name], f"--{name}", now_ms)
         for name in ("since", "until")
     )
     for name in ("since", "until"):
-        if re.fullmatch("[1-9][0-9]{0,10}", options[name] or ""):  # probably seconds, a year or a compact date
+        if NO_MILLISECONDS.fullmatch(options[name] or ""):
             warn(f"--{name} {options[name]} is read as milliseconds since 1970; a date is written as 2026-01-31")
     if since is not None and until is not None and since > until:
         raise CommandError("--since is later than --until", exit_code=2)

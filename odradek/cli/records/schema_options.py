@@ -1,14 +1,15 @@
 """The schema registry options of ``odradek consume`` and ``odradek produce``.
 
 ``ODRADEK_SCHEMA_REGISTRY`` and a client file only say where the registry is. It takes an option to turn decoding or
-encoding on, so that they change no command's output by themselves. The schema code is imported only then.
+encoding on, so that they change no command's output by themselves. The schema code is imported only then. The exception
+is input that has fields, such as the rows of a file, to which the topic's subjects apply.
 """
 
 from __future__ import annotations
 
 import dataclasses
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
@@ -22,6 +23,7 @@ from odradek.cli.schemas.registry_options import (
     chosen_registry,
     given,
     kept_option,
+    optional_registry,
     registry_options,
 )
 from odradek.client.errors import CommandError
@@ -48,6 +50,8 @@ class Encoder:
     describes_arrays: bool
     schema: Schema
     message: str | None
+    is_implied: bool = False
+    """Whether the topic's subject has given the schema, without an option."""
 
     def __call__(self, value: object) -> bytes:
         return self.encode(value)
@@ -113,12 +117,14 @@ def decoders() -> tuple[Decode | None, Decode | None]:
     return for_part("key"), for_part("value")
 
 
-def encoders(topic: str) -> tuple[Encoder | None, Encoder | None]:
+def encoders(topic: str, implied: Collection[str] = ()) -> tuple[Encoder | None, Encoder | None]:
     """Return the encoders of the key and the value, or None for a part without a schema.
 
-    It fetches or registers the schemas. Raises CommandError.
+    An `implied` part needs no option if the topic has a subject for it. It fetches or registers the schemas. Raises
+    CommandError.
     """
     options = {part: _schema_option(part) for part in _PARTS}
+    options |= {part: f"--{part}-schema" for part in implied if not options[part] and _has_subject(topic, part)}
     if not any(options.values()):
         _refuse_unused("--value-schema or --key-schema")
         return None, None
@@ -134,6 +140,16 @@ def encoders(topic: str) -> tuple[Encoder | None, Encoder | None]:
 def has_schema(part: str) -> bool:
     """Whether the keys or values are encoded. Raises CommandError."""
     return _schema_option(part) is not None
+
+
+def _has_subject(topic: str, part: str) -> bool:
+    from odradek.schemas.errors import SchemaError
+    from odradek.schemas.registry.lookups import subject_schema
+
+    try:
+        return (registry := optional_registry()) is not None and subject_schema(registry, topic, part) is not None
+    except SchemaError as error:
+        raise CommandError(f"cannot look up the subject {topic}-{part}: {error}") from None
 
 
 def _schema_option(part: str) -> str | None:
@@ -195,7 +211,7 @@ def _encoder(registry: Registry, topic: str, part: str, option: str, content: di
             reason = f"{error}; correct the input, or choose another schema with {option}"
             raise BadLine(f"has a key that {reason}" if part == "key" else reason) from None
 
-    return Encoder(encode, encoder.describes_arrays(), encoder.schema, given(f"{part}_message"))
+    return Encoder(encode, encoder.describes_arrays(), encoder.schema, given(f"{part}_message"), not has_schema(part))
 
 
 def _refuse_unused(needed: str) -> None:

@@ -15,8 +15,14 @@ from odradek.frames.schemas.json_schema.readers import ArrayReader, MapReader, R
 from odradek.frames.schemas.json_schema.shapes import as_text
 from odradek.frames.schemas.shapes import FieldError
 from odradek.network.inputs.json_text import RoundedFloat, parse_number
-from odradek.schemas.exact import json_integer, to_double
+from odradek.schemas.exact import check_double, json_integer, to_double
 from odradek.schemas.json_schema.form import NOTHING, Node
+
+
+def _fraction(number: RoundedFloat) -> float | None:
+    check_double(number)
+    return None if math.isinf(number) else number
+
 
 _INFERRED = {bool: pa.bool_(), int: pa.int64(), float: pa.float64(), RoundedFloat: pa.float64(), str: pa.string()}
 _TEXTS = (pa.string(), pa.large_string(), pa.string_view())
@@ -26,7 +32,7 @@ _READERS: dict[pa.DataType, dict[type, Reader]] = {
     pa.null(): {},
     pa.bool_(): {bool: bool},
     pa.int64(): {int: lambda number: number if -(2**63) <= number < 2**63 else None},
-    pa.float64(): {int: to_double, float: float, RoundedFloat: lambda number: None if math.isinf(number) else number},
+    pa.float64(): {int: to_double, float: float, RoundedFloat: _fraction},
     pa.string(): _STRINGS,
     DIGITS: {int: str, RoundedFloat: as_text, **_STRINGS},
 }

@@ -94,7 +94,7 @@ class JsonValues:
     def _by_loop(self, data: Any, spans: Int64s, rows: Int64s) -> tuple[list[tuple[Int64s, pa.Array]], Int64s]:
         """Return the rows that the compiled loop has read, with their values, and the rows that it has refused."""
         if self._program is None or self._program[0] is not self._target:
-            self._program = self._target, json_program(self._node, no_validator, self._target)
+            self._program = self._target, json_program(self._node, no_validator, self._target, is_exact=True)
         program, is_left = self._program[1], np.ones(len(rows), np.bool_)
         parts = list(program.read(data, spans.take(rows, axis=0))) if program else []
         for positions, _ in parts:

@@ -22,7 +22,7 @@ from odradek.frames.schemas.decoding import decode_frames, in_order, make_decode
 from odradek.frames.schemas.framing import Frames, frames_of
 from odradek.frames.schemas.protobuf.decoder import ProtobufDecoder
 from odradek.reporting.plurals import first_few
-from odradek.schemas.errors import UnknownSchemaError, UnsupportedSchemaError
+from odradek.schemas.errors import UnsupportedSchemaError
 from odradek.schemas.registry.client import Registry, Schema
 
 _UNDECLARED = "the schema does not declare it; register a version that does, or read the values as plain JSON"
@@ -147,11 +147,3 @@ class RegistryValues:
 
 def _note(errors: dict[int, str], rows: Int64s, position: int, reason: str) -> None:
     errors[int(rows[position])] = reason
-
-
-def subject_schema(registry: Registry, topic: str, part: str = "value") -> Schema | None:
-    """Return the latest schema of a topic's values or keys, or None without that subject. Raises RegistryError."""
-    try:
-        return registry.by_subject(f"{topic}-{part}", "latest")
-    except UnknownSchemaError:
-        return None

@@ -35,7 +35,8 @@ def make_decoder(
     """The decoder of a reader schema for records of that registry, made once in a process as it remembers what it
     has made of writers' schemas. Raises UnsupportedSchemaError.
 
-    One that `is_exact` keeps the enum symbols and the nanoseconds that Spark's decoders replace or cut.
+    One that `is_exact` keeps the enum symbols and the nanoseconds that Spark's decoders replace or cut, and refuses
+    the JSON numbers that they round.
     """
     reader.check_kind(message)
     decoder: Decoder
@@ -45,7 +46,7 @@ def make_decoder(
         elif reader.kind == AVRO:
             decoder = AvroDecoder(reader, is_exact=is_exact)
         else:
-            decoder = JsonDecoder(reader, has_decimal_integers)
+            decoder = JsonDecoder(reader, has_decimal_integers, is_exact=is_exact)
     except RecursionError:
         raise UnsupportedSchemaError(f"schema {reader.id} is nested too deeply") from None
     except (ValueError, TypeError, OverflowError) as error:  # such as a name that is not Unicode

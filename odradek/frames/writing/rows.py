@@ -28,6 +28,13 @@ class BadRow(ValueError):
         self.row = row
 
 
+def may_be_raw(schema: pa.Schema) -> bool:
+    """Whether these are the columns of values that were read whole. Objects with one field "value" have them too."""
+    if KEY not in schema.names or [name for name in schema.names if name not in ALL] != ["value"]:
+        return False
+    return plain_type(schema.field("value").type) in (pa.string(), pa.binary())
+
+
 class RowEncoder:
     """Encodes batches of one schema. Raises ValueError for columns that cannot be written.
 
@@ -57,7 +64,8 @@ class RowEncoder:
             )
         if timestamp is not None and not pa.types.is_timestamp(kind := schema.field(timestamp).type):
             raise ValueError(f"the column {timestamp!r} has the type {kind}; convert it to timestamps")
-        self._schemas: dict[str, tuple[Schema, str | None]] = {}
+        self.schemas: dict[str, tuple[Schema, str | None]] = {}
+        """The schema and the Protobuf message of each part that has one."""
 
     @property
     def has_new_keys(self) -> bool:
@@ -66,7 +74,7 @@ class RowEncoder:
 
     def use(self, part: str, choose: Callable[[pa.DataType], Schema], message: str | None) -> None:
         """Encode the "key" or the "value" with the schema that is chosen for its type. Raises SchemaError."""
-        self._schemas[part] = choose(self.key_type if part == "key" else self._value_type), message
+        self.schemas[part] = choose(self.key_type if part == "key" else self._value_type), message
 
     def encode_all(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         """Batches of key, value, headers, and timestamp in milliseconds. Raises `BadRow` instead of its batch."""
@@ -103,8 +111,8 @@ class RowEncoder:
     def _encoded(self, part: str, given: v.Values) -> pa.Array:
         values = given.of(plain(given))
         kind = values.array.type
-        if part in self._schemas:
-            found, errors = encode(self._schemas[part][0], values.array, self._schemas[part][1])
+        if part in self.schemas:
+            found, errors = encode(self.schemas[part][0], values.array, self.schemas[part][1])
             for row, reason in errors.items():
                 values.faults.setdefault(row, f"the key does not fit {reason}" if part == "key" else reason)
         elif v.is_text(kind) or v.is_bytes(kind):

@@ -6,6 +6,7 @@ import itertools
 import re
 import sys
 from collections.abc import Iterator
+from contextlib import ExitStack
 from typing import Any
 
 import numpy as np
@@ -21,11 +22,12 @@ _GARBLED = re.compile(r"(Object|UHUGEINT|BIT|TIME WITH TIME ZONE)(\[\d*\])*")
 """The types that Polars and DuckDB export as other values: an object as its address, and a time without its zone."""
 
 
-def sliced(frame: Any) -> tuple[pa.RecordBatchReader, int | None]:
+def sliced(frame: Any, stack: ExitStack | None = None) -> tuple[pa.RecordBatchReader, int | None]:
     """The rows in batches of about 8 MiB at most, and their number if it is known without running a query.
 
     Of pandas' index, only the named levels are columns. Raises TypeError for an object that is no frame, and
-    ValueError for one whose values Arrow would change.
+    ValueError for one whose values Arrow would change. The `stack` closes the frame's stream, which blocks DuckDB's
+    connection while it is open.
     """
     if (pandas := sys.modules.get("pandas")) is not None and isinstance(frame, pandas.DataFrame):
         frame = _of_pandas(frame)
@@ -41,6 +43,8 @@ def sliced(frame: Any) -> tuple[pa.RecordBatchReader, int | None]:
         reader = frame if isinstance(frame, pa.RecordBatchReader) else pa.RecordBatchReader.from_stream(frame)
     except pa.ArrowInvalid as error:
         raise TypeError(f"it is no table of Arrow's types, as a Series or Polars' Int128 is not: {error}") from None
+    if stack is not None:
+        stack.callback(reader.close)
     kept = [index for index, name in enumerate(reader.schema.names) if not _UNNAMED_INDEX.fullmatch(name)]
 
     def slices() -> Iterator[pa.RecordBatch]:

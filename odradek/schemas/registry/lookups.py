@@ -1,4 +1,4 @@
-"""Looks up the schema ids of one batch of records, of which every damaged one may name another id."""
+"""Looks up the schemas of a topic, and the ids of a batch of records, in which each damaged one may name another."""
 
 from __future__ import annotations
 
@@ -9,10 +9,18 @@ from urllib.parse import urlencode
 
 from odradek.schemas.errors import RegistryError, UnknownSchemaError
 from odradek.schemas.identity import Guid
-from odradek.schemas.registry.client import HttpRegistry, Registry, known_schemas
+from odradek.schemas.registry.client import HttpRegistry, Registry, Schema, known_schemas
 from odradek.schemas.registry.patience import Patience
 
 _MISSES = 8
+
+
+def subject_schema(registry: Registry, topic: str, part: str = "value") -> Schema | None:
+    """Return the latest schema of a topic's values or keys, or None without that subject. Raises RegistryError."""
+    try:
+        return registry.by_subject(f"{topic}-{part}", "latest")
+    except UnknownSchemaError:
+        return None
 
 
 def for_one_batch(registry: Registry, *known_ids: int) -> Registry:

@@ -97,6 +97,10 @@ class CsvInput:
             kinds, found = self.kinds[name], f"has {cell[:40]!r} in column {name!r}"
             if ("text" not in kinds or name in self.is_text) and (doubt := self._doubt(kind, name, delimiter)):
                 raise BadFile(line, f"{found}, {doubt}, or add --text-column to keep it as text")
+            is_raw_key = name == self.key_column and self.encode_key is None
+            if is_raw_key and kind in ("fraction", "thousands") and self._is_literal(name):
+                cure = "save the column as integers, or add --text-column to keep it as text"
+                raise BadFile(line, f"{found}, so 7 would become the key 7.0; {cure}")
             is_stray = kind == "text" and 2 * kinds[kind] < kinds.total() and not cell.isdigit()
             if is_stray and name not in self.is_text:  # such as a row of totals or of units
                 self.warn(f"line {line} {found}, so all cells of that column are sent as text")

@@ -27,7 +27,7 @@ from odradek.cli.terminal.signals import Interrupts
 from odradek.client.errors import CommandError
 from odradek.frames.reading.json_values import JsonValues
 from odradek.frames.reading.rows import DECODED_BYTES, MisfitError, Rows
-from odradek.frames.reading.values import PLAIN, PlainValues, RegistryValues, Values, subject_schema
+from odradek.frames.reading.values import PLAIN, PlainValues, RegistryValues, Values
 from odradek.frames.record_columns import ERROR, OFFSET, PARTITION, RAW_VALUES
 from odradek.frames.records.spread import gathered
 from odradek.frames.schemas.columnar.arrays import valid_of, where
@@ -36,6 +36,7 @@ from odradek.log.records.record import Record
 from odradek.platform.disk import full_sync
 from odradek.reporting.plurals import counted
 from odradek.schemas.errors import SchemaError
+from odradek.schemas.registry.lookups import subject_schema
 
 
 def export(topic: str, servers: str, options: Mapping[str, Any], accepts: Callable[[Record], bool] | None) -> None:
@@ -102,10 +103,15 @@ def _write(file: BinaryIO, spool: Spool, values: Values, csv: CsvOutput | None, 
     if csv is not None:
         csv.write(file, schema, batches)
     else:
-        metadata = {RAW_VALUES: "true"} if isinstance(values, PlainValues) else {}
+        metadata = {RAW_VALUES: "true" if isinstance(values, PlainValues) else "false"}
         with pq.ParquetWriter(file, schema.with_metadata(metadata), compression="zstd") as writer:
             for batch in gathered(batches):
                 writer.write_batch(batch)
+    if rows.misfits and isinstance(values, JsonValues):
+        warn(
+            "a field has the type of its first value; to keep the skipped records, export them with --values text, "
+            "or choose the types with odradek.read_topic(types=...)"
+        )
     return spool.count - rows.misfits
 
 

@@ -26,6 +26,8 @@ def with_key_field(name: str, parse: Parse, parse_unencoded: Parse | None, encod
         found = _field(value, name)
         if found is None or encode_key is not None:
             return None if found is None or encode_key is None else encode_key(found), *record[1:]
+        if isinstance(found, float):
+            raise BadLine(f"has a float in {name!r}, so 7 would become the key 7.0; write it as an integer or as text")
         try:
             return (str(found) if type(found) in (str, int) else exact_json(found, _COMPACT)).encode(), *record[1:]
         except UnicodeEncodeError:

@@ -24,11 +24,11 @@ from odradek.frames.schemas.json_schema.shapes import (
     limits_of,
     referred,
 )
-from odradek.frames.schemas.shapes import ARRAY, RECORD, Shape
+from odradek.frames.schemas.shapes import ARRAY, RECORD, FieldError, Shape
 from odradek.network.inputs.json_text import RoundedFloat
 from odradek.schemas.cache import remembered
 from odradek.schemas.errors import RecordError, UnsupportedSchemaError
-from odradek.schemas.exact import json_double, json_integer
+from odradek.schemas.exact import check_double, json_double, json_integer
 from odradek.schemas.json_schema.digits import parse_with_digits, text_of
 from odradek.schemas.json_schema.schema import parse_json_schema
 from odradek.schemas.json_schema.translations import kept_validator, translation
@@ -61,7 +61,8 @@ class JsonDecoder:
     A writer's schema is compiled when its first record is read in Python.
     """
 
-    def __init__(self, reader: Schema, has_decimal_integers: bool = False) -> None:
+    def __init__(self, reader: Schema, has_decimal_integers: bool = False, *, is_exact: bool = False) -> None:
+        self._is_exact = is_exact
         self._integer = UNSIGNED if has_decimal_integers else pa.int64()
         self._root = parse_json_schema(reader)
         translation(reader)  # what is wrong with it, or not installed, is told now
@@ -76,7 +77,10 @@ class JsonDecoder:
         """The value as Python objects of the reader's form."""
         value = self.read_plain(writer, payload)
         try:
-            return self.convert(value)
+            found = self.convert(value)
+            if self._is_exact:
+                _check_doubles(found)
+            return found
         except (ValueError, OverflowError, RecursionError) as error:
             raise RecordError(f"schema {writer.id}: {error}") from None
 
@@ -109,7 +113,7 @@ class JsonDecoder:
 
         root, compile_part = translation(writer)
         target = Target(self.arrow_type, self.convert) if shape is None else Target(*_shaped(shape))
-        return json_program(root, compile_part, target)
+        return json_program(root, compile_part, target, is_exact=self._is_exact)
 
     def _type(self, schema: Any, within: tuple[int, ...], limits: Limits) -> tuple[pa.DataType, Reader]:
         """The Arrow type, and how to read a value as it. `within` are the identities of the enclosing schemas.
@@ -253,6 +257,23 @@ def _of_kind(kind: str) -> Reader:
             return None
         if type(value) not in wanted:
             raise ValueError(f"{as_text(value)} is not of type {kind}")
-        return json_integer(value) if kind == "integer" else json_double(value) if kind == "number" else value
+        if kind == "number" and type(value) is int:
+            return json_double(value)
+        return json_integer(value) if kind == "integer" else value
 
     return read
+
+
+def _check_doubles(value: Any) -> None:
+    """Raise ValueError if a value that has been read has a number that its double rounds, at any depth."""
+    if isinstance(value, RoundedFloat):
+        check_double(value)
+    elif isinstance(value, list | tuple):
+        for each in value:
+            _check_doubles(each)
+    elif isinstance(value, dict):
+        for name, each in value.items():
+            try:
+                _check_doubles(each)
+            except ValueError as error:
+                raise FieldError(name, error) from None

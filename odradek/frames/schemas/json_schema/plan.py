@@ -18,6 +18,8 @@ from odradek.frames.schemas.columnar.program import Build, Cells, Program
 from odradek.frames.schemas.json_schema.checks import IN_LOOP, Checks, Kind, keywords
 from odradek.frames.schemas.json_schema.readers import ArrayReader, MapReader, Reader, RecordReader
 from odradek.frames.schemas.json_schema.shapes import UNSIGNED, as_text
+from odradek.network.inputs.json_text import as_written
+from odradek.schemas.exact import LONG_NUMBER, check_double
 from odradek.schemas.json_schema.digits import parse_with_digits
 from odradek.schemas.json_schema.form import Node
 
@@ -48,14 +50,18 @@ class Target(NamedTuple):
         return () if self.read is as_text else _SCALARS[self.type]
 
 
-def json_program(root: Node, compile: Callable[[Node], Callable[[Any], Any]], target: Target | None) -> Program | None:
+def json_program(
+    root: Node, compile: Callable[[Node], Callable[[Any], Any]], target: Target | None, *, is_exact: bool = False
+) -> Program | None:
     """Plan the program that validates JSON payloads and reads them as `target`; None if only the row decoder can.
 
     `root` is the writer's translated schema, and `compile` gives the validator of a subschema. Without a target it only
-    validates.
+    validates. One that `is_exact` refuses the numbers that fail `check_double`.
     """
     return Program.planned(
-        JsonLoop, lambda nodes: _Planner(nodes, Checks(compile)).value([root], target, RECORDS), has_scratch=True
+        JsonLoop,
+        lambda nodes: _Planner(nodes, Checks(compile), is_exact).value([root], target, RECORDS),
+        has_scratch=True,
     )
 
 
@@ -65,8 +71,8 @@ class _Planner:
     A value that the reader ignores has no target. Its `Build` only checks it, and returns None.
     """
 
-    def __init__(self, nodes: Nodes, checks: Checks) -> None:
-        self._nodes, self._checks = nodes, checks
+    def __init__(self, nodes: Nodes, checks: Checks, is_exact: bool) -> None:
+        self._nodes, self._checks, self._is_exact = nodes, checks, is_exact
         self._within: list[int] = []
         self._any = nodes.add(0, UNKEPT)
         self._unchecked = dict.fromkeys(Kind, 0)
@@ -109,7 +115,8 @@ class _Planner:
         if kind == Kind.FLOAT and target is not None and target.type == DIGITS:
             return lambda cells: cells.binary(part, pa.string())
         if kind in (Kind.INTEGER, Kind.FLOAT, Kind.STRING):
-            return _scalars(part, kind, [self._checks.of_values(each, kind) for each in schemas])
+            of_values = [self._checks.of_values(each, kind) for each in schemas]
+            return _scalars(part, kind, of_values, is_exact=self._is_exact and target is not None)
         in_loop = IN_LOOP.get(kind, set())
         if target is not None and isinstance(target.read, MapReader):  # all its entries must be undeclared ones
             in_loop = {"additionalProperties"}
@@ -192,11 +199,14 @@ def _item_of(target: Target | None) -> Target | None:
     return Target(target.type.item_type if pa.types.is_map(target.type) else target.type.value_type, target.read.item)
 
 
-def _scalars(node: int, kind: Kind, checks: Sequence[Callable[[pa.Array], None]]) -> Build:
+def _scalars(node: int, kind: Kind, checks: Sequence[Callable[[pa.Array], None]], *, is_exact: bool = False) -> Build:
     def build(cells: Cells) -> pa.Array:
         if kind in (Kind.STRING, Kind.FLOAT):
-            values = cells.binary(node, pa.string())
-            values = values.cast(pa.float64()) if kind == Kind.FLOAT else values
+            values = texts = cells.binary(node, pa.string())
+            if kind == Kind.FLOAT:
+                values = texts.cast(pa.float64())
+                if is_exact:
+                    _refuse_rounded(texts, arrays.numbers_of(values))
         else:
             values = cells.numbers(node, pa.int64() if kind == Kind.INTEGER else pa.bool_())
         for check in checks:
@@ -204,6 +214,20 @@ def _scalars(node: int, kind: Kind, checks: Sequence[Callable[[pa.Array], None]]
         return values
 
     return build
+
+
+def _refuse_rounded(texts: pa.Array, doubles: Any) -> None:
+    """Refuse the numbers that fail `check_double`. Their lengths and sizes rule out nearly all others."""
+    lengths, sizes = arrays.numbers_of(pc.binary_length(texts)), np.abs(doubles)
+    is_wrong = ((lengths - (doubles < 0) - (sizes < 1) > 18) | (sizes >= 1e13)) & arrays.valid_of(texts)
+    if not is_wrong.any():
+        return
+    is_wrong[is_wrong] = arrays.mask_of(pc.match_substring_regex(arrays.where(texts, is_wrong), LONG_NUMBER.pattern))
+    for row, text in zip(np.flatnonzero(is_wrong), arrays.where(texts, is_wrong).to_pylist(), strict=True):
+        with contextlib.suppress(ValueError):
+            check_double(as_written(text))
+            is_wrong[row] = False
+    arrays.refuse(is_wrong)
 
 
 def _as(values: pa.Array, kind: pa.DataType) -> pa.Array:

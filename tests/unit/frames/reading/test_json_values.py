@@ -43,6 +43,14 @@ def test_strings_stay_strings_and_integers_keep_their_digits():
     assert read([json.dumps(row, indent=2), "{}", None]).to_pylist() == [row, *[dict.fromkeys(row)] * 2]
 
 
+def test_a_double_fits_however_it_was_printed():
+    randoms = random.Random(1)
+    numbers = [randoms.uniform(-1, 1) * 10.0 ** randoms.randint(-25, 25) for _ in range(200)]
+    texts = [form % each for each in numbers for form in ("%r", "%.16e", "%.20e", "%.2f", "%.30f")]
+    texts += ["0.100000000000000000000", "123456789012345680000.0", "0.30000000000000005"]
+    assert read([f'{{"a": {each}}}' for each in texts])["a"].to_pylist() == list(map(float, texts))
+
+
 def test_a_schema_id_before_an_object_is_skipped():
     heads = [b"", b"\0\0\0\0{", b"\1" + b"{" * 16]
     assert read([None, *(head + b'{"a": 1}' for head in heads)])["a"].to_pylist() == [None, 1, 1, 1]
@@ -76,6 +84,11 @@ def test_types_grow_across_batches():
         ([['{"a": 1}', '{"a": "1"}']], 1, 'field a: "1" does not fit the type int64'),
         ([['{"a": 1}', '{"a": true}']], 1, "field a: true does not fit"),
         ([['{"a": "x"}', '{"a": {}}']], 1, "field a: {} does not fit"),
+        ([['{"a": 0.5}', '{"a": 12345678901234567.89}']], 1, "field a: 12345678901234567.89 is not exact as a double"),
+        ([['{"a": [0.5]}', '{"a": [1.5, -0.123456789012345678]}']], 1, "-0.123456789012345678 is not exact"),
+        ([['{"a": 0.5}', '{"a": 1.23456789012345678e-30}']], 1, "is not exact"),
+        ([['{"a": 0.5}', '{"a": 9007199254740993.00}']], 1, "is not exact"),
+        ([['{"a": 0.5}', '{"a": 99999999999999.99}']], 1, "is not exact"),
         ([['{"a": 1e999}']], 0, "1e999 does not fit"),
         ([['{"a": 1}', '{"a": 1, "a": 2}']], 1, "has it twice"),
         ([['{"a": "\\ud800"}']], 0, "surrogates"),

@@ -220,3 +220,14 @@ def test_a_removed_property_is_kept_and_an_undeclared_one_is_refused(read):
     table, refused = read("json", [schema("a", "old"), schema("a")], *payloads)
     assert table["lines"].to_pylist() == [[{"a": 1, "old": 2}], None, [{"a": 1, "old": None}]]
     assert [(row, reason.partition(":")[0]) for row, reason in refused.items()] == [(1, "field lines.extra")]
+
+
+def test_a_json_number_that_no_double_holds_is_refused(read):
+    schema = properties(a={"type": "number"}, b=array({"type": "number"}))
+    payloads = b'{"a": 0.10000000000000001}', b'{"a": 12345678901234567.89}', b'{"b": [0.5, 0.123456789012345678]}'
+    table, errors = read("json", [schema], *payloads)
+    assert table["a"].to_pylist() == [0.1, None, None]
+    assert errors == {
+        1: "schema 1: field a: 12345678901234567.89 is not exact as a double",
+        2: "schema 1: field b: 0.123456789012345678 is not exact as a double",
+    }
