@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 from odradek.broker.replication.health import only_copies
 from odradek.broker.replication.health.reports import outside_replicas
 from odradek.broker.replication.repair.compaction import held_back
+from odradek.broker.replication.repair.repairs import describe_undecided
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.checks.audit import change
 from odradek.broker.requests.checks.cluster_action import require_cluster
@@ -105,7 +106,9 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
         snapshot = broker.metadata_cache.snapshot
         lacking = (each.topic_partition for each in only_copies.without_logs(manager.partitions.online(), snapshot))
         missing = [only_copies.describe(manager.log_manager, tp) for tp in lacking]
-        response.unknown_tags = tags_of(HeldBack(partitions=list(held), outside=outside, missing=missing))
+        undecided = describe_undecided(dict(manager.log_manager.incomplete.undecided))
+        known = HeldBack(partitions=list(held), outside=outside, missing=missing, undecided=undecided)
+        response.unknown_tags = tags_of(known)
     if starts_scrub:
         logs = manager.log_manager.all_logs()
         manager.log_manager.scrubber.request({log.topic_partition for log in logs} if wanted is None else wanted)

@@ -23,6 +23,7 @@ from odradek.log.directory.log_dir import LogDir
 from odradek.log.errors import StorageError
 from odradek.log.files.names import parse_dir_name, spare_dir_name
 from odradek.log.journal.writer import ReportFailure
+from odradek.log.management.lost_markers import Undecided
 from odradek.log.management.topic_configs import TopicConfigs
 from odradek.log.recovery.completeness import ends_below, has_segments, highest_named
 from odradek.log.recovery.journal_replay import Replay
@@ -59,6 +60,8 @@ class IncompleteLogs:
         """Each is also in its directory's `waiting`. Lock-free: single operations."""
         self.ends: dict[TopicPartition, LostEnd] = {}
         """Those of the only replicas that are held or missing. Lock-free: single operations."""
+        self.undecided: dict[TopicPartition, list[Undecided]] = {}
+        """What giving up their ends has aborted since the start. Lock-free: single operations."""
         self._live_dirs = live_dirs
         self._configs = configs
         self._chance = chance

@@ -173,7 +173,8 @@ class LogLoading:
         A tiered one continues after its store, which may have some of those records.
         """
         if not log.config.remote_storage_enable:
-            skip_lost_end(log, self._incomplete.ends[log.topic_partition].known)
+            tp = log.topic_partition
+            self._incomplete.undecided[tp] = skip_lost_end(log, self._incomplete.ends[tp].known)
 
     def forget_lost_ends(self, partitions: Collection[TopicPartition]) -> None:
         """Expect no more of these logs than they have, since they are whole, given up or deleted."""

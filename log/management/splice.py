@@ -292,6 +292,9 @@ class Splice:
         if entries is None:
             return False
         stored = {each.producer_id: each for each in entries}
+        opened = {each.producer_id: first for each in entries if (first := each.current_txn_first_offset) is not None}
+        if any(first < self._last_markers.get(producer, -1) for producer, first in opened.items()):
+            return False
         now_ms = self._log.env.clock.wall_ms()
         for entry in () if is_mixed else producers.entries():  # a mix can have a transaction without its marker
             known = stored.pop(entry.producer_id, None)

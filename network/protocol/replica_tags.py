@@ -398,6 +398,17 @@ class OutsideReplica(Struct):
     history: int = int8()
 
 
+class UndecidedTransaction(Struct):
+    """A transaction whose marker may have been given up, and whose outcome the broker does not know."""
+
+    topic: str = string()
+    partition: int = int32()
+    producer_id: int = int64()
+    first_offset: int = int64()
+    is_aborted: bool = boolean()
+    """Otherwise, its producer's next marker decides it."""
+
+
 class HeldBack(Message, flexible=0):
     """What a broker knows about replicas outside the ISR."""
 
@@ -407,6 +418,8 @@ class HeldBack(Message, flexible=0):
     """Its replicas whose `History` keeps them outside."""
     missing: list[MissingCopy] = array(MissingCopy, tag=1)
     """The partitions whose only copy it should have, and lacks."""
+    undecided: list[UndecidedTransaction] = array(UndecidedTransaction, tag=2)
+    """Those of the only copies that it has given up since its start."""
 
 
 class GiveUp(Message, flexible=0):
@@ -429,6 +442,7 @@ class GivenUp(Message, flexible=0):
     error_code: int = int16()
     error_message: str = string()
     offsets: list[Offsets] = array(Offsets)
+    undecided: list[UndecidedTransaction] = array(UndecidedTransaction, tag=0)
 
 
 class Identity(Message, flexible=0):

@@ -28,7 +28,7 @@ from odradek.log.config import MAX_INT64
 from odradek.log.files.damage_file import FILE_IS_GONE
 from odradek.log.integrity.scrubbing import scrub_segment
 from odradek.log.integrity.segment_check import SegmentCheck
-from odradek.log.management.lost_markers import outlived_aborts, with_lost_markers
+from odradek.log.management.lost_markers import Undecided, log_undecided, outlived_aborts, with_lost_markers
 from odradek.log.management.splice import Batch, Splice, holes_of, intact_batches
 from odradek.log.partition.damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
@@ -65,6 +65,7 @@ class Attempt:
         self._copies = copies
         self._cleaned = self._logs.first_dirty_offset(log)
         self.given_up: list[range] = []
+        self.undecided: list[Undecided] = []
 
     def repair(self) -> None:
         """Repair what can be, and give up what the copies' waiver allows."""
@@ -179,13 +180,18 @@ class Attempt:
             elif self._is_compacted:
                 raise CompactedError
             del self._checks[key]
-            batches = with_lost_markers(log, check, lost, kept, is_compacted=is_compacted) if lost else kept()
+            undecided: list[Undecided] = []
+            batches = (
+                with_lost_markers(log, check, lost, kept, undecided, is_compacted=is_compacted) if lost else kept()
+            )
             splice.run(batches, self._swapping(), is_mixed=is_compacted, has_lost=bool(lost) or self._copies.has_passed)
         sources = " and ".join(self._copies.used) or "no other copy"
         logger.warning(
             "%s: repaired segment %d with %d bytes from %s", log.topic_partition, base_offset, fetched, sources
         )
         self.given_up += lost
+        self.undecided += undecided
+        log_undecided(log, undecided)
         for offsets in lost:
             logger.error("%s: gave up the offsets %d to %d", log.topic_partition, offsets.start, offsets.stop - 1)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import threading
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from functools import partial
 
@@ -19,6 +19,7 @@ from odradek.broker.replication.replica.remote_tier import remote_tier_of
 from odradek.log.cleaner.compacted import compacted_below
 from odradek.log.errors import LogError
 from odradek.log.management.lacking_records import proves_loss
+from odradek.log.management.lost_markers import Undecided
 from odradek.log.management.manager import LogManager
 from odradek.log.management.set_aside import drop_returned
 from odradek.log.management.splice import Batch, record_loss
@@ -31,7 +32,7 @@ from odradek.log.partition.start.value import Front
 from odradek.log.segments.batch_scan import first_offset_of
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.replica_tags import GivenUp, GiveUp, Offsets
+from odradek.network.protocol.replica_tags import GivenUp, GiveUp, Offsets, UndecidedTransaction
 from odradek.timer.backoff import Backoff
 from odradek.timer.clock import Clock
 from odradek.timer.news import News
@@ -207,7 +208,17 @@ class Repairs:
             code = ErrorCode.REPLICA_NOT_AVAILABLE if isinstance(error, NoCopyError) else ErrorCode.KAFKA_STORAGE_ERROR
             outcome.error_code, outcome.error_message = code, str(error)
         outcome.offsets = [Offsets(start=each.start, end=each.stop) for each in attempt.given_up]
+        outcome.undecided = describe_undecided({log.topic_partition: attempt.undecided})
         return outcome
+
+
+def describe_undecided(found: Mapping[TopicPartition, Iterable[Undecided]]) -> list[UndecidedTransaction]:
+    """The transactions whose outcomes were given up, as a response has them."""
+    return [
+        UndecidedTransaction(topic=tp.topic, partition=tp.partition, **each._asdict())
+        for tp, transactions in found.items()
+        for each in transactions
+    ]
 
 
 def _needs_repair(partition: Partition) -> bool:

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-from functools import partial
-
 import click
 
 from odradek.cli.connection.client import bootstrap_option, cluster
 from odradek.cli.terminal.option_types import Milliseconds
 from odradek.cli.terminal.output import rows, say, warn
+from odradek.client.admin.hanging_transactions import hanging_transactions, transacting_producers
 from odradek.client.admin.open_transactions import (
     ONGOING,
-    describe_producers,
     describe_transaction,
-    describe_transactions,
     list_transactions,
     open_transactions,
 )
@@ -21,9 +18,8 @@ from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
 from odradek.client.transaction import Transaction, TransactionError
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR, ClusterClient
+from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.describe_producers import PartitionResponse
 from odradek.network.protocol.messages.write_txn_markers import (
     WritableTxnMarker,
     WritableTxnMarkerTopic,
@@ -99,7 +95,7 @@ def abort(bootstrap_server: str, topic: str, partition: int, start_offset: int) 
     with cluster(bootstrap_server) as client:
         found = [
             producer
-            for producer in _producers(client, topic, partition).active_producers
+            for producer in transacting_producers(client, TopicPartition(topic, partition))
             if producer.current_txn_start_offset == start_offset
         ]
         if not found:
@@ -169,46 +165,23 @@ def _fence(bootstrap_server: str, prefix: str, topic: str | None, dry_run: bool)
 )
 def find_hanging(bootstrap_server: str, topic: str | None, max_transaction_timeout_ms: int) -> None:
     """Find transactions that are open beyond the maximum transaction timeout and unknown to their coordinator."""
-    found: list[list[object]] = []
     now = SystemClock().wall_ms()
     with cluster(bootstrap_server) as client:
-        known = _known_producers(client)
+        partitions = []
         for name, each in sorted(client.metadata([topic] if topic else None).topics.items()):
             check_code(each.error, name)
-            for partition in each.partitions:
-                for producer in _producers(client, name, partition).active_producers:
-                    stale = now - producer.last_timestamp > max_transaction_timeout_ms
-                    if producer.current_txn_start_offset < 0 or not stale:
-                        continue
-                    if (name, partition) in known.get(producer.producer_id, set()):
-                        continue
-                    found.append(
-                        [
-                            name,
-                            partition,
-                            producer.producer_id,
-                            producer.producer_epoch,
-                            producer.coordinator_epoch,
-                            producer.current_txn_start_offset,
-                            producer.last_timestamp,
-                        ]
-                    )
+            partitions += [TopicPartition(name, number) for number in each.partitions]
+        found = [
+            [
+                *tp,
+                it.producer_id,
+                it.producer_epoch,
+                it.coordinator_epoch,
+                it.current_txn_start_offset,
+                it.last_timestamp,
+            ]
+            for tp, it in hanging_transactions(client, partitions)
+            if now - it.last_timestamp > max_transaction_timeout_ms
+        ]
     heads = "Topic Partition ProducerId ProducerEpoch CoordinatorEpoch StartOffset LastTimestamp"
     rows(heads.split(), found)
-
-
-def _known_producers(client: ClusterClient) -> dict[int, set[tuple[str, int]]]:
-    """Producer id to the partitions that its coordinator has in its open transaction."""
-    known: dict[int, set[tuple[str, int]]] = {}
-    for broker_id in client.brokers():
-        names = [state.transactional_id for state in list_transactions(client, broker_id).transaction_states]
-        for state in describe_transactions(partial(client.call_broker, broker_id), names) if names else ():
-            partitions = {(topic.topic, p) for topic in state.topics for p in topic.partitions}
-            known.setdefault(state.producer_id, set()).update(partitions)
-    return known
-
-
-def _producers(client: ClusterClient, topic: str, partition: int) -> PartitionResponse:
-    answer = describe_producers(client, TopicPartition(topic, partition))
-    check_code(answer.error_code, answer.error_message)
-    return answer

@@ -19,16 +19,18 @@ from odradek.cli.replicas.reassignments import current_replicas
 from odradek.cli.terminal.option_types import Milliseconds
 from odradek.cli.terminal.output import note, rows, say, warn
 from odradek.client.admin.damage import damaged, unchecked
+from odradek.client.admin.hanging_transactions import hanging_transactions
 from odradek.client.admin.log_dirs import TIMEOUT_MS, describe_log_dirs, held_back_on
 from odradek.client.admin.records import give_up_records
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.refusals import check_code
+from odradek.controller.topic_names import TRANSACTION_TOPIC
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsResponse, SetAsideFile
-from odradek.network.protocol.replica_tags import GivenUp, GiveUp, MissingCopy
+from odradek.network.protocol.replica_tags import GivenUp, GiveUp, MissingCopy, UndecidedTransaction
 from odradek.reporting.plurals import counted
 from odradek.timer.polling import wait_until
 
@@ -121,7 +123,8 @@ def give_up(partition: str | None, bootstrap_server: str, force: bool, missing: 
     """Give up the damaged or missing records of a partition that no replica has, so that consumers can continue.
 
     The records are lost; damaged bytes are kept in .salvaged files. Whatever another copy has is repaired instead.
-    Requires Delete on the topic.
+    It exits with 1 and names the transactions whose outcome it has lost, or that stay open without a coordinator.
+    Requires Delete on the topic, and Read to find the open transactions.
     """
     if missing == (partition is not None):
         raise CommandError("specify exactly one of TOPIC:PARTITION and --missing", exit_code=2)
@@ -180,6 +183,14 @@ def _give_up_missing(client: ClusterClient, by_broker: _Missing, asked: GiveUp) 
 
     if not wait_until(are_led, client.clock, _ELECTION_MS):
         raise CommandError("some of these partitions have no leader yet; see `odradek cluster health`")
+    undecided = [each for broker in by_broker for each in held_back_on(client, broker).undecided]
+    affected = list(given_up)
+    if any(tp.topic == TRANSACTION_TOPIC for tp in given_up):  # a lost coordinator writes no markers
+        topics = client.metadata().topics.values()
+        affected = [
+            TopicPartition(it.name, n) for it in topics for n, each in it.partitions.items() if each.leader >= 0
+        ]
+    _check_transactions(client, affected, [each for each in undecided if (each.topic, each.partition) in given_up])
 
 
 def _give_up_damage(client: ClusterClient, tp: TopicPartition, asked: GiveUp) -> None:
@@ -189,6 +200,9 @@ def _give_up_damage(client: ClusterClient, tp: TopicPartition, asked: GiveUp) ->
     if outcome.offsets:
         found = [[*tp, each.start, each.end - 1] for each in outcome.offsets]
         rows(["TOPIC", "PARTITION", "FIRST-OFFSET", "LAST-OFFSET"], found)
+    if outcome.error_code:
+        for each in outcome.undecided:
+            warn(_lost_outcome(each))
     if outcome.error_code == ErrorCode.REPLICA_NOT_AVAILABLE:
         raise CommandError(f"{tp}: {outcome.error_message}; get that copy online, or give it up too with --force")
     if outcome.error_code:
@@ -197,6 +211,37 @@ def _give_up_damage(client: ClusterClient, tp: TopicPartition, asked: GiveUp) ->
         note(f"This report may lack offsets that were given up; see the log of the leader of {tp}.")
     elif not outcome.offsets:
         note(f"Nothing was given up: the leader of {tp} has no damage, or has repaired it.")
+    _check_transactions(client, [tp], outcome.undecided)
+
+
+def _check_transactions(
+    client: ClusterClient, partitions: Iterable[TopicPartition], undecided: Iterable[UndecidedTransaction]
+) -> None:
+    """Raise `CommandError` for the transactions whose outcome is lost, and for those that hold consumers back."""
+    problems = [_lost_outcome(each) for each in undecided]
+    try:
+        problems += [
+            f"the transaction of producer {it.producer_id} holds back read_committed consumers of {tp}, and no "
+            "coordinator reports it; it may have been committed, but only an abort can end it: `odradek transactions "
+            f"abort --topic {tp.topic} --partition {tp.partition} --start-offset {it.current_txn_start_offset}`"
+            for tp, it in hanging_transactions(client, sorted(partitions))
+        ]
+    except CommandError as error:
+        problems.append(f"the check for hanging transactions has failed: {error}")
+    if problems:
+        raise CommandError("; ".join(problems))
+
+
+def _lost_outcome(lost: UndecidedTransaction) -> str:
+    name = (
+        f"the transaction of producer {lost.producer_id} at offset {lost.first_offset} of {lost.topic}-{lost.partition}"
+    )
+    if lost.is_aborted:
+        return (
+            f"{name} counts as aborted, since its marker may be lost; if it was committed, read its records as "
+            "read_uncommitted and produce them again"
+        )
+    return f"{name} may have lost its marker, and then takes the outcome of that producer's next transaction"
 
 
 @click.command("set-aside")

@@ -120,7 +120,7 @@ def a_copy_inherits_no_record_of_removals(patch):
 
 @mutation(Invariant.DURABILITY, repairs.any_batch_can_be_given_up)
 def lost_markers_are_not_replaced(patch):
-    patch.setattr(attempt, "with_lost_markers", lambda log, check, lost, kept, is_compacted: kept())
+    patch.setattr(attempt, "with_lost_markers", lambda log, check, lost, kept, undecided, is_compacted: kept())
 
 
 @mutation(Invariant.DURABILITY, repairs.nothing_is_given_up_that_an_absent_replica_may_have)
