@@ -2,7 +2,7 @@
 
 image:
   repository: odradek
-  # Default: the chart's appVersion, which is `latest` in a clone.
+  # Default: the chart's appVersion, which is `latest` in a clone. Quote a tag that looks like a number.
   tag: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
@@ -70,5 +70,5 @@ clusterFile:
   text: ""
   # The text of the files that it names, by file name.
   schemas: {}
-  # The code that a refusal has printed. It allows the risky changes of that version of the file only.
+  # The code that a refusal has printed. It allows only the risky changes that the refusal has listed, for a day.
   allowRisky: ""

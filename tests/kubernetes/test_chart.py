@@ -266,6 +266,8 @@ def test_two_releases_of_which_one_has_a_long_name_and_a_zookeeper_of_the_users(
 
         before = streams.pods()
         assert "/second has no cluster" in streams.refusal(f"{upgrade}{ADDRESS}:2181/second")
+        second = f"helm install second docker/chart --set zookeeper={ADDRESS}:2181/first"
+        assert "a cluster with running brokers" in streams.refusal(second)
         assert "set zookeeper to that ensemble" in streams.refusal(upgrade)
         assert streams.pods() == before
         streams.run(rf"{upgrade}'{ADDRESS}:2181\,{ADDRESS}:2181/first'")

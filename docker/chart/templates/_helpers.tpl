@@ -41,8 +41,7 @@ imagePullSecrets:
 {{- end }}
 
 {{- define "odradek.container" -}}
-{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
-image: "{{ .Values.image.repository }}:{{ kindIs "string" $tag | ternary $tag (int64 $tag) }}"
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
@@ -58,8 +57,9 @@ Kubernetes reads `$$` as `$`, and would expand `$(NAME)`.
 */}}
 {{- define "odradek.env" -}}
 {{- $values := .Values }}
-{{- $release := pick $values "zookeeper" "storage" "settings" "registry" "console" "metrics" }}
-{{- $_ := set $release "name" (include "odradek.name" .) }}
+{{- $release := pick $values "zookeeper" "storage" "registry" "console" "metrics" }}
+{{- $_ := set $release "settings" ($values.settings | default dict) }}
+{{- $_ = set $release "name" (include "odradek.name" .) }}
 {{- $_ = set $release "namespace" .Release.Namespace }}
 {{- $_ = set $release "is_single" (eq (int $values.replicas) 1) }}
 {{- $_ = set $release "has_tls" (not (empty $values.tlsSecret)) }}

@@ -59,7 +59,11 @@ metadata:
   {{- $order := dict "helm.sh/hook-weight" (eq $hook "apply" | ternary "2" "1") }}
   annotations: {{ merge (dict "helm.sh/hook-output-log-policy" "hook-failed") $order $annotations | toJson }}
 spec:
-  backoffLimit: 0
+  {{- /* A refusal is final, but an evicted wait goes on in a new pod. */}}
+  backoffLimit: {{ eq $hook "finish" | ternary 6 0 }}
+  {{- if eq $hook "prepare" }}
+  activeDeadlineSeconds: 900
+  {{- end }}
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
@@ -98,7 +102,9 @@ spec:
             - {name: cluster-file, mountPath: /etc/odradek/cluster-file}
             {{- end }}
       volumes:
-        {{- include "odradek.volumes" $ | nindent 8 }}
+        {{- /* Kubernetes would wait for a missing Secret in silence, whereas the first hook names it. */}}
+        {{- $secret := eq $hook "prepare" | ternary "optional: true, secretName:" "secretName:" }}
+        {{- include "odradek.volumes" $ | replace "secretName:" $secret | nindent 8 }}
         {{- if eq $hook "apply" }}
         - {name: cluster-file, configMap: {name: {{ $name }}-apply}}
         {{- end }}

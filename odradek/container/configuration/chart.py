@@ -32,6 +32,7 @@ _WITH_ZOOKEEPER = {"zookeeper.session.timeout.ms": "6000", "zookeeper.connection
 
 
 def apply_values(plan: Plan) -> None:
+    """Runs after the variables of `env` have become settings, so that the same rules hold for them."""
     if not plan.variable(VARIABLE):
         return
     release = Release.of(plan.variables)
@@ -40,12 +41,13 @@ def apply_values(plan: Plan) -> None:
         return
     fixed = _addresses(plan, release)
     given = {key: value if isinstance(value, str) else json.dumps(value) for key, value in release.settings.items()}
+    given |= plan.settings
     if taken := sorted(given.keys() & {*fixed, "zookeeper.connect", "node.id", "log.dir", "log.dirs"}):
-        raise RefusedError(f"settings: the chart sets {taken[0]} itself; remove it")
+        raise RefusedError(f"the chart sets {taken[0]} itself; remove it from `settings` and `env`")
     secured = _tls(plan, release) | _logins(plan, release)
     if "super.users" in secured and "super.users" in given:
         given["super.users"] += f";{secured['super.users']}"
-    plan.settings |= _replication(plan, release) | _http(plan, release) | secured | given | fixed
+    plan.settings = _replication(plan, release) | _http(plan, release) | secured | given | fixed
 
 
 def _protocol(release: Release) -> str:

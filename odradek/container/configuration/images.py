@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 
 from odradek.container.configuration import names
-from odradek.container.plan import Image, Plan, items
+from odradek.container.plan import Image, Plan, RefusedError, items
+from odradek.container.release import VARIABLE
 
 DOCKER_SOCKET = "/var/run/docker.sock"
 _BITNAMI_MOUNTS = ("/bitnami/", "/opt/bitnami/")
@@ -25,7 +26,12 @@ def detect(plan: Plan) -> None:
     """Decide from the variables and mounts which Kafka image's conventions apply.
 
     Variables are often copied between images, so one that another image would ignore is only weak evidence.
+    A pod of the Helm chart follows no other image, whose defaults would weaken its replication and security.
     """
+    if plan.variable(VARIABLE):
+        if unread := sorted(filter(_is_bitnami_option, plan.variables)):
+            raise RefusedError(f"env: the chart does not read Bitnami's {unread[0]}; use its values or broker settings")
+        return
     mounts = plan.layout.mounts()
     if any(map(_is_bitnami_variable, plan.variables)) or any(f"{each}/".startswith(_BITNAMI_MOUNTS) for each in mounts):
         plan.image = Image.BITNAMI
@@ -49,9 +55,12 @@ def has_docker_socket(plan: Plan) -> bool:
     return os.path.exists(plan.layout.path(DOCKER_SOCKET))
 
 
+def _is_bitnami_option(name: str) -> bool:
+    return name in names.BITNAMI or names.LISTENER_CLIENT_AUTH.fullmatch(name) is not None
+
+
 def _is_bitnami_variable(name: str) -> bool:
-    is_own = name in names.BITNAMI or names.LISTENER_CLIENT_AUTH.fullmatch(name) is not None
-    return is_own or name.startswith(names.BITNAMI_PREFIX)
+    return _is_bitnami_option(name) or name.startswith(names.BITNAMI_PREFIX)
 
 
 def _needs_standard_image(plan: Plan, mounts: set[str]) -> bool:

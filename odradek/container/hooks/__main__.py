@@ -39,7 +39,7 @@ def _finish() -> None:
 @click.argument("folder", type=Path)
 @click.option("--allow-risky", default="", metavar="CODE")
 def _apply(folder: Path, allow_risky: str) -> None:
-    sys.exit(apply_file(folder, allow_risky))
+    sys.exit(apply_file(folder, allow_risky, SystemClock()))
 
 
 if __name__ == "__main__":

@@ -20,7 +20,10 @@ _TIMEOUT_S = 30
 
 
 class Api:
-    """Kubernetes' API for one namespace. Paths are like `statefulsets/NAME`. Raises `RefusedError` and `OSError`."""
+    """Kubernetes' API for one namespace. Paths are like `statefulsets/NAME`.
+
+    Raises `OSError` if a later attempt may succeed, and otherwise `RefusedError`.
+    """
 
     def __init__(self, namespace: str) -> None:
         self._namespace = namespace
@@ -51,6 +54,8 @@ class Api:
             text = response.read().decode()
         if response.status == HTTPStatus.NOT_FOUND and body is None:
             return None
+        if response.status == HTTPStatus.TOO_MANY_REQUESTS or response.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            raise ConnectionError(f"Kubernetes cannot serve {method} {path} now: {text}")
         if response.status >= HTTPStatus.MULTIPLE_CHOICES:
             raise RefusedError(f"Kubernetes has refused {method} {path}: {text}")
         found: Object = json.loads(text)

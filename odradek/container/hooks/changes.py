@@ -12,6 +12,8 @@ from collections.abc import Collection, Iterable
 from odradek.container.hooks.api import Object
 from odradek.container.plan import RefusedError
 from odradek.container.release import VARIABLE, Release
+from odradek.controller.zk.client import ZkClient
+from odradek.controller.zk.znodes.restore_mark import RESTORE_MARK
 
 _MIGRATE = (
     "To take the data along, install a second release with the new values, move the topics with `odradek migrate`, and "
@@ -61,6 +63,45 @@ def check_kept_volumes(release: Release, replicas: int, claims: Iterable[Object]
         )
 
 
+def is_unbound(claim: Object) -> bool:
+    """Whether the claim waits for a new volume, and so has no data."""
+    return claim["status"].get("phase") == "Pending" and not claim["spec"].keys() & {"volumeName", "dataSource"}
+
+
+def check_classes(release: Release, claims: Iterable[Object]) -> None:
+    """A new StatefulSet reuses the claims, including those that wait for ever for a mistyped storage class."""
+    unbound = {each["metadata"]["name"]: each["spec"].get("storageClassName") for each in claims if is_unbound(each)}
+    if stale := sorted(name for name, kind in unbound.items() if (kind or "") != release.storage["className"]):
+        raise RefusedError(
+            f"an earlier installation has left claims that wait for the storage class {unbound[stale[0]]}, and have "
+            f"no data. Run `{_kubectl(release)} delete pvc {' '.join(stale)}`, and then repeat this command."
+        )
+
+
+def check_unclaimed(release: Release, zk: ZkClient) -> None:
+    """Brokers without data must not take another cluster's ids and passwords, unless it is being restored."""
+    if ids := zk.broker_ids():
+        found, remedy = f"running brokers ({', '.join(map(str, ids))})", "stop them, and run"
+    elif zk.topic_names() and not zk.exists(RESTORE_MARK):
+        found, remedy = "topics", "run"
+    else:
+        return
+    raise RefusedError(
+        f"{release.zookeeper} has a cluster with {found}, but this release has none of its volumes. Give the release "
+        f"a chroot of its own, as in zookeeper=HOST:2181/{release.name}. To restore that cluster on these brokers "
+        f"instead, {remedy} `odradek cluster mark-restored` first."
+    )
+
+
+def check_has_passwords(release: Release, secret: Object | None) -> None:
+    """Call it if the brokers are installed. With new passwords, a restarted pod could not reach the others."""
+    if not secret:
+        raise RefusedError(
+            f"the Secret {release.name}-generated with the passwords of the installed pods is gone. Restore it, or run "
+            "`helm uninstall`, which keeps the data, and install again when the pods have ended."
+        )
+
+
 def check_not_opened(release: Release) -> None:
     """Call it if the kept volumes were last used with logins. A forgotten value must not open them to everybody."""
     if not release.has_logins:
@@ -79,10 +120,13 @@ def check_rollout(release: Release, installed: Object) -> None:
                 "to, run `helm uninstall`, which keeps the data, and install again with the new values."
             )
     if installed["storage"] != release.storage:
+        names = release.name
+        if release.runs_zookeeper and installed["storage"]["className"] != release.storage["className"]:
+            names += f" {release.name}-zookeeper"
         raise RefusedError(
             f"Kubernetes cannot change the storage of a StatefulSet, which is {installed['storage']}. Enlarge the "
             f"volumes with `{_kubectl(release)} edit pvc`, and run "
-            f"`{_kubectl(release)} delete statefulset {release.name} --cascade=orphan`, which keeps the pods. Then "
+            f"`{_kubectl(release)} delete statefulset {names} --cascade=orphan`, which keeps the pods. Then "
             "repeat the upgrade, whose values apply only to new volumes."
         )
 

@@ -20,7 +20,7 @@ def await_rollout(release: Release, api: Api, clock: Clock) -> None:
     while True:
         try:
             found = {path: api.get(path) for path in awaited}
-            left = [path for path, each in found.items() if not _is_rolled_out(each)]
+            left = [path for path, each in found.items() if not is_rolled_out(each)]
             if not left:
                 return
             if may_restart and _is_due(found[zookeeper], brokers_are_done=brokers not in left):
@@ -42,7 +42,8 @@ def _status(workload: Object | None) -> Object:
     return status
 
 
-def _is_rolled_out(workload: Object | None) -> bool:
+def is_rolled_out(workload: Object | None) -> bool:
+    """Whether all pods of a StatefulSet or Deployment are up to date and ready."""
     counts = {_status(workload).get(key) for key in ("replicas", "updatedReplicas", "readyReplicas")}
     return workload is not None and counts == {workload["spec"]["replicas"]}
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import base64
 import os
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -16,6 +17,8 @@ from odradek.cli.connection.zookeeper_session import FAILURES, connected
 from odradek.container.configuration.planning import make_plan, write_files
 from odradek.container.hooks import changes
 from odradek.container.hooks.api import Api, Object
+from odradek.container.hooks.finish import is_rolled_out
+from odradek.container.layout import Layout
 from odradek.container.plan import Plan, RefusedError
 from odradek.container.release import NODE, PASSWORDS, POD, Release
 from odradek.controller.zk.client import ZkClient
@@ -25,8 +28,16 @@ from odradek.network.client.security import client_security
 from odradek.network.protocol.errors import ApiError
 from odradek.network.sasl.nonces import new_nonce
 from odradek.timer.clock import Clock
+from odradek.timer.polling import wait_until
 
 _PATIENCE_MS = 15_000
+_ROLLOUT_MS = 120_000
+"""Well below Helm's default timeout, because the change may be what repairs a broker."""
+_SECRETS = "/etc/odradek/secrets"
+_KEPT_BY_ARGO_CD = {
+    "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
+    "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
+}
 _LOGINS = "odradek/logins"
 """The label by which the Secret remembers whether the last release had logins."""
 
@@ -34,8 +45,7 @@ _LOGINS = "odradek/logins"
 def prepare(release: Release, replicas: int, api: Api, clock: Clock) -> None:
     """Raises `RefusedError`, and has then changed nothing."""
     labels = {"app.kubernetes.io/name": "odradek", "app.kubernetes.io/instance": release.name}
-    selector = ",".join(map("=".join, (labels | {"app.kubernetes.io/component": "broker"}).items()))
-    claims = (api.get(f"persistentvolumeclaims?labelSelector={selector}") or {})["items"]
+    claims = _claims(api, labels, "broker")
     changes.check_volumes(release, claims)
 
     name = f"{release.name}-generated"
@@ -45,22 +55,39 @@ def prepare(release: Release, replicas: int, api: Api, clock: Clock) -> None:
         passwords = {key: new_nonce() for key in PASSWORDS}
     plan = _plan_of_a_broker(release, passwords)
     if brokers := api.get(f"statefulsets/{release.name}"):
-        _check_upgrade(release, replicas, brokers, plan, clock)
+        installed = changes.installed_values(brokers)
+        changes.check_has_passwords(release, secret)
+        changes.check_rollout(release, installed)
+        _await_brokers(release, api, clock)
+        _check_metadata(release, replicas, brokers, plan, clock)
     else:
+        changes.check_classes(release, claims + _claims(api, labels, "zookeeper"))
         changes.check_kept_volumes(release, replicas, claims)
         if claims and secret and secret["metadata"]["labels"][_LOGINS] == "true":
             changes.check_not_opened(release)
+        if release.zookeeper and all(map(changes.is_unbound, claims)):
+            _check_ensemble(release, plan)
     labels[_LOGINS] = str(release.has_logins).lower()
     if not secret:
-        api.create("secrets", {"metadata": {"name": name, "labels": labels}, "stringData": passwords})
+        metadata = {"name": name, "labels": labels, "annotations": _KEPT_BY_ARGO_CD}
+        api.create("secrets", {"metadata": metadata, "stringData": passwords})
     elif secret["metadata"]["labels"][_LOGINS] != labels[_LOGINS]:
         secret["metadata"]["labels"] |= labels
         api.replace(f"secrets/{name}", secret)
 
 
+def _claims(api: Api, labels: dict[str, str], component: str) -> list[Object]:
+    selector = ",".join(map("=".join, (labels | {"app.kubernetes.io/component": component}).items()))
+    claims: list[Object] = (api.get(f"persistentvolumeclaims?labelSelector={selector}") or {})["items"]
+    return claims
+
+
 def _plan_of_a_broker(release: Release, passwords: dict[str, str]) -> Plan:
     """Refuses the settings that a broker would, and writes those for `_zookeeper`."""
     own = {POD: f"{release.name}-0", NODE: "node"} | {PASSWORDS[key]: value for key, value in passwords.items()}
+    for folder in sorted(Layout.of(os.environ).path(_SECRETS).glob("*")):
+        if all(each.name.startswith("..") for each in folder.iterdir()):  # Kubernetes' own entries
+            raise RefusedError(f"secrets: the Secret {folder.name} is missing or empty")
     plan = make_plan({**os.environ, **own})
     plan.settings["zookeeper.connection.timeout.ms"] = str(_PATIENCE_MS)
     write_files(plan)
@@ -71,9 +98,28 @@ def _plan_of_a_broker(release: Release, passwords: dict[str, str]) -> Plan:
     return plan
 
 
-def _check_upgrade(release: Release, replicas: int, brokers: Object, plan: Plan, clock: Clock) -> None:
+def _await_brokers(release: Release, api: Api, clock: Clock) -> None:
+    """Let a rollout end, since Kubernetes starts the next by stopping a broker even if another one is not ready."""
+
+    def may_go_on() -> bool:
+        brokers = api.get(f"statefulsets/{release.name}")
+        return not brokers or not brokers["status"].get("readyReplicas") or is_rolled_out(brokers)
+
+    if not wait_until(may_go_on, clock, _ROLLOUT_MS, 1_000):
+        print("going on although some brokers are not ready", file=sys.stderr)
+
+
+def _check_ensemble(release: Release, plan: Plan) -> None:
+    """An ensemble that does not respond is accepted, because a parent chart creates its own only after this hook."""
+    try:
+        with connected(None, None, plan.layout.effective) as (zk, _):
+            changes.check_unclaimed(release, zk)
+    except FAILURES as error:
+        print(f"cannot check whether another cluster uses {release.zookeeper}: {error}", file=sys.stderr)
+
+
+def _check_metadata(release: Release, replicas: int, brokers: Object, plan: Plan, clock: Clock) -> None:
     installed = changes.installed_values(brokers)
-    changes.check_rollout(release, installed)
     # If no broker runs, the old address may be the mistake. A broker refuses another cluster's ZooKeeper by itself.
     if installed["zookeeper"] != release.zookeeper and (running_id := _running_cluster(plan, clock)):
         with _zookeeper(plan) as zk:

@@ -2,6 +2,7 @@
 
 import functools
 import json
+import re
 import subprocess
 
 import kubernetes_validate
@@ -9,6 +10,7 @@ import pytest
 import yaml
 
 from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.config.keys.broker import BROKER_KEYS
 from odradek.container.plan import RefusedError
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.security import client_security
@@ -19,7 +21,7 @@ from tests.support.helm import CHART, helm_program
 VERSION = "1.31"
 EVERYTHING = {
     "replicas": 3,
-    "image": {"repository": "registry.example/odradek", "tag": 20270110, "pullSecrets": ["pull"]},
+    "image": {"repository": "registry.example/odradek", "tag": "20270110", "pullSecrets": ["pull"]},
     "storage": {"className": "fast"},
     "pods": {"nodeSelector": {"a": "b"}, "tolerations": [{"operator": "Exists"}], "annotations": {"c": "d"}},
     "external": {"type": "LoadBalancer", "hosts": ["a", "b", "c"], "annotations": {"dns": "{host}"}},
@@ -35,6 +37,7 @@ VALUES = {
     "none": {},
     "everything": EVERYTHING,
     "ensemble": {"replicas": 4, "zookeeper": "a:2181,b:2181/c", "external": {"type": "NodePort"}},
+    "nulls": {"settings": None, "pods": {"securityContext": dict.fromkeys(("runAsUser", "runAsGroup", "fsGroup"))}},
 }
 
 
@@ -55,7 +58,7 @@ def rendered(name):
     return render(VALUES[name])
 
 
-def plan_of(container, manifests, pod="odradek-2"):
+def plan_of(container, manifests, pod="odradek-2", **env):
     """Kubernetes' part is done here: it fills the variables and mounts the Secrets."""
     (broker,) = manifests["StatefulSet", "odradek"]["spec"]["template"]["spec"]["containers"]
     variables = {each["name"]: each.get("value", f"of-{each['name']}").replace("$$", "$") for each in broker["env"]}
@@ -64,7 +67,7 @@ def plan_of(container, manifests, pod="odradek-2"):
     for name, text in {"tls.key": identity.key_pem(), "tls.crt": identity.chain_pem, "ca.crt": authority.pem}.items():
         container.mount(f"/etc/odradek/tls/{name}", text)
     container.mount("/etc/odradek/logins/admin", "secret\r\n")
-    return container.plan(**variables | {"ODRADEK_CHART_POD": pod, "ODRADEK_CHART_NODE": "10.0.0.7"})
+    return container.plan(**variables | env | {"ODRADEK_CHART_POD": pod, "ODRADEK_CHART_NODE": "10.0.0.7"})
 
 
 def test_the_lint_passes():
@@ -107,9 +110,10 @@ def test_long_names_stay_short_and_distinct():
     ("values", "message"),
     [
         ({"replica": 3}, "replica"),
+        ({"zookeeper": None}, "zookeeper"),
+        ({"image": {"tag": 1}}, "tag"),
         ({"replicas": 2}, "1 or at least 3"),
         ({"replicas": 3, "external": {"type": "LoadBalancer", "hosts": ["a"]}}, "has 1 of 3"),
-        ({"settings": {"ssl.key.password": "a"}}, "secretKeyRef"),
         ({"settings": {"listener.name.a.plain.sasl.jaas.config": 'M required user_a="b";'}}, "secretKeyRef"),
     ],
 )
@@ -142,3 +146,44 @@ def test_the_users_ensemble_gets_no_password_of_the_chart(container):
 def test_a_setting_of_the_chart_is_refused(container):
     with pytest.raises(RefusedError, match=r"the chart sets log\.dirs"):
         plan_of(container, render({"settings": {"log.dirs": "/tmp"}}))
+
+
+@pytest.mark.parametrize(
+    "name", ["KAFKA_LOG_DIRS", "KAFKA_CFG_LOG_DIR", "KAFKA_ZOOKEEPER_CONNECT", "KAFKA_BROKER_ID", "KAFKA_CLIENT_USERS"]
+)
+def test_a_variable_cannot_replace_what_the_chart_sets(container, name):
+    with pytest.raises(RefusedError, match=r"the chart (sets|does not read)"):
+        plan_of(container, rendered("ensemble"), **{name: "1"})
+
+
+@pytest.mark.parametrize("name", ["KAFKA_CFG_NUM_PARTITIONS", "KAFKA_NUM_PARTITIONS"])
+def test_a_variable_changes_only_its_own_setting(container, name):
+    without = plan_of(container, rendered("ensemble")).settings
+    assert plan_of(container, rendered("ensemble"), **{name: "7"}).settings == without | {"num.partitions": "7"}
+
+
+def test_a_variable_keeps_the_super_users_of_the_chart(container):
+    plan = plan_of(container, rendered("everything"), KAFKA_SUPER_USERS="User:a")
+    assert plan.settings["super.users"] == "User:a;User:odradek-chart;User:admin"
+
+
+def test_every_secret_setting_is_refused():
+    public = {"ssl.keystore.certificate.chain", "ssl.truststore.certificates"}
+    refusal = helm("template", values={"settings": dict.fromkeys(BROKER_KEYS, "password")}).stderr
+    named = re.search(r"settings: (.*) would be readable", refusal)[1].split(", ")
+    assert set(named) == {name for name, key in BROKER_KEYS.items() if key.sensitive} - public
+
+
+def test_null_removes_the_settings_and_the_ids(container):
+    pod = rendered("nulls")["StatefulSet", "odradek"]["spec"]["template"]["spec"]
+    assert pod["securityContext"].keys() == {"runAsNonRoot", "fsGroupChangePolicy", "seccompProfile"}
+    assert plan_of(container, rendered("nulls"), "odradek-0").embedded
+
+
+def test_only_the_first_hook_starts_without_secrets_and_only_the_wait_is_repeated():
+    jobs = [rendered("everything")["Job", f"odradek-{hook}"]["spec"] for hook in ("prepare", "finish", "apply")]
+    volumes = [job["template"]["spec"]["volumes"] for job in jobs]
+    optional = [{each["secret"].get("optional") for each in of_job if "secret" in each} for of_job in volumes]
+    assert optional == [{True}, {None}, {None}]
+    assert [job["backoffLimit"] > 0 for job in jobs] == [False, True, False]
+    assert ["activeDeadlineSeconds" in job for job in jobs] == [True, False, False]

@@ -1,11 +1,19 @@
 """The decisions of the hooks in states that a real Kubernetes passes through only briefly, or only after a failure."""
 
+import re
+from subprocess import CompletedProcess
+from unittest.mock import MagicMock
+
 import pytest
 
-from odradek.container.hooks import changes, finish
+from odradek.cli.terminal.plans import confirm, plan_text
+from odradek.client.errors import CommandError
+from odradek.cluster_file.edits import Drift
+from odradek.container.hooks import api as kubernetes
+from odradek.container.hooks import changes, cluster_file, finish
 from odradek.container.plan import RefusedError
 from odradek.container.release import Release
-from odradek.timer.clock import SystemClock
+from odradek.timer.clock import ManualClock, SystemClock
 
 CLUSTER = Release("k", "streams", False, False, False, "", {}, {}, {}, registry=False, console=False, metrics=False)
 
@@ -57,3 +65,38 @@ def test_a_new_installation_needs_a_broker_for_each_volume():
     changes.check_kept_volumes(CLUSTER, 11, claims)
     with pytest.raises(RefusedError, match=r"(?s)set replicas=11.*delete pvc data-k-10`"):
         changes.check_kept_volumes(CLUSTER, 10, claims)
+
+
+@pytest.mark.parametrize(("status", "error"), [(429, OSError), (503, OSError), (403, RefusedError)])
+def test_a_busy_kubernetes_is_no_refusal(status, error, monkeypatch):
+    connect = MagicMock()
+    connect().getresponse().status = status
+    for name, fake in {"HTTPSConnection": connect, "ssl": MagicMock(), "_ACCOUNT": MagicMock()}.items():
+        monkeypatch.setattr(kubernetes, name, fake)
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
+    monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "1")
+    with pytest.raises(error):
+        kubernetes.Api("streams").get("statefulsets/k")
+
+
+@pytest.mark.parametrize(
+    ("hours", "retention", "text", "exit_code"),
+    [(24, "30d", "", 0), (25, "30d", "", 1), (0, "90d", "", 1), (0, "30d", "#", 1)],
+)
+def test_a_code_allows_the_listed_changes_for_a_day(hours, retention, text, exit_code, tmp_path, monkeypatch, capsys):
+    def apply(_, *options):
+        try:
+            confirm([drift], force=True, allow_risky="--allow-risky" in options)
+        except CommandError as error:
+            return CompletedProcess([], 1, f"{plan_text([drift])}\n{error}")
+        return CompletedProcess([], 0, "")
+
+    monkeypatch.setattr(cluster_file, "_apply", apply)
+    clock, drift = ManualClock(), Drift("topic", "orders", "retention.ms", "30d", "1d", "records are deleted")
+    (tmp_path / "cluster.yaml").write_text("")
+    assert cluster_file.apply_file(tmp_path, "", clock) == 1
+    code = re.search(r"allowRisky=(\S+)", capsys.readouterr().out)[1]
+    clock.advance(hours * 3_600_000)
+    drift = drift._replace(before=retention)
+    (tmp_path / "cluster.yaml").write_text(text)
+    assert cluster_file.apply_file(tmp_path, code, clock) == exit_code
