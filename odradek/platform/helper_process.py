@@ -27,7 +27,7 @@ MEMORY_BYTES = 512 << 20
 """The address space of a limited helper."""
 
 _OUT_OF_MEMORY = 3
-"""An exit status."""
+"""An exit status. A helper aborts instead if too little memory is left to raise MemoryError."""
 _END_S = 2.0
 _CONNECT_S = 0.1
 _GRACE_MS = 1_000
@@ -124,7 +124,7 @@ class Helper:
         if sys.platform != "win32" and status == -signal.SIGALRM:
             is_late = True
         reason = f"{self._name} exited with status {status}"
-        return HelperError(reason, is_late=is_late, lacks_memory=status == _OUT_OF_MEMORY)
+        return HelperError(reason, is_late=is_late, lacks_memory=status in (_OUT_OF_MEMORY, -signal.SIGABRT))
 
 
 def _launch(module: str) -> tuple[subprocess.Popen[bytes], Link]:

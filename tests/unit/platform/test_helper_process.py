@@ -31,6 +31,8 @@ def serve(parent):
             sum(range(1 << 60))  # runs no signal handler
         if request.value == "grow":
             bytearray(1 << 30)
+        if request.value == "abort":
+            os.abort()
         if request.value == "raw":
             parent._link._socket.sendall(struct.pack(">IId", len(request.data), 0, 0) + request.data)
         else:
@@ -82,9 +84,10 @@ def test_a_late_response(helper):
 
 
 @linux_only("only Linux enforces the limit on address space")
-def test_the_memory_limit(helper):
+@pytest.mark.parametrize("asked", ["grow", "abort"])
+def test_the_memory_limit(helper, asked):
     with pytest.raises(HelperError) as raised:
-        helper.ask(Message("grow"))
+        helper.ask(Message(asked))
     assert raised.value.lacks_memory
 
 
